@@ -1,5 +1,5 @@
 /**
- * One agent on a real machine: a process with the drivers that Pods need, and no others.
+ * Runs an agent node on a real machine: a process with only the drivers that Pods need.
  * Read next: world.ts, running.ts, in-process-telemetry.ts, src/node/agent/agent.ts.
  */
 import { join, resolve } from 'node:path';
@@ -55,7 +55,7 @@ export async function runAgent(options: HostOptions): Promise<never> {
   });
 }
 
-/** Writes the status whenever it has changed. */
+/** Writes the agent's status file whenever the status changes. */
 function keepStatus(data: string, node: AgentNode, log: Log): void {
   let written = '';
   createLoop({

@@ -1,6 +1,6 @@
 /**
- * Finds the file system of a backup directory: one on the disk of the data is lost with it, and a share that is not mounted
- * is an empty directory there.
+ * Finds the file system of a backup directory. A backup on the data disk is lost together with the data, and a network
+ * share that is not mounted is just an empty directory on that disk.
  */
 import { readFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -16,14 +16,14 @@ export const placeOf =
     return { isOnDataDisk: own.dev === its.dev, ...(unmounted === undefined ? {} : { unmounted }) };
   };
 
-/** The mount point of /etc/fstab at or above the path where nothing is mounted now. */
+/** Finds a mount point from /etc/fstab, at or above the path, on which nothing is mounted now. */
 export function unmountedIn(fstab: string, mounts: string, path: string): string | undefined {
   const pointsIn = (text: string): string[] =>
     text
       .split('\n')
       .filter((line) => !line.trimStart().startsWith('#'))
       .flatMap((line) => line.trim().split(/\s+/)[1] ?? [])
-      // Both files write a blank as \040.
+      // Both files write a space as \040.
       .map((point) => point.replaceAll(String.raw`\040`, ' '))
       .filter((point) => point.startsWith('/') && point !== '/');
   const isWithin = (point: string): boolean => resolve(path) === point || resolve(path).startsWith(`${point}/`);
@@ -35,11 +35,11 @@ function textOf(file: string): string {
   try {
     return readFileSync(file, 'utf8');
   } catch {
-    return ''; // Containers and other systems have no such file.
+    return ''; // Containers and other operating systems have no such file.
   }
 }
 
-/** The directory itself, or the one in which it will be made. */
+/** The directory itself if it exists, otherwise its nearest existing ancestor. */
 async function nearestOf(path: string): Promise<string> {
   const isThere = await stat(path).then(
     () => true,

@@ -1,6 +1,6 @@
 /**
- * Writes the files of a local cluster and of its nodes so that a power cut leaves each file whole. Earlier releases could leave
- * an empty file when the power went soon after the first start, so an empty file counts as not written.
+ * Writes the files of a local cluster and of its nodes so that a power cut leaves each file intact. Earlier releases
+ * could leave an empty file if the power failed soon after the first start, so an empty file counts as not written.
  */
 import { linkSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
@@ -14,7 +14,10 @@ export function isWritten(path: string): boolean {
   return (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
-/** Like existsSync, but a path that this user may not see is a fault instead of absent. Faults: CLI_FORBIDDEN. */
+/**
+ * Like existsSync, but throws for a path that this user may not access, instead of reporting it as absent. Faults:
+ * CLI_FORBIDDEN.
+ */
 export function isThere(path: string): boolean {
   try {
     statSync(path);
@@ -27,12 +30,15 @@ export function isThere(path: string): boolean {
   }
 }
 
-/** The file is readable for its owner only. Its directory must exist. */
+/** Atomically writes a file that only its owner can read. Its directory must exist. */
 export async function writeClusterFile(path: string, content: Uint8Array | string): Promise<void> {
   await writeWhole(createDisk(dirname(path)), basename(path), content);
 }
 
-/** False: another process has written the file meanwhile, and that one stays. */
+/**
+ * Writes a file only if it does not exist. Returns false if another process has written it in the meantime; that file
+ * is kept.
+ */
 export async function writeNewClusterFile(path: string, text: string): Promise<boolean> {
   const disk = createDisk(dirname(path));
   const draft = `${basename(path)}.${process.pid}${ASIDE}`;
@@ -49,7 +55,7 @@ export async function writeNewClusterFile(path: string, text: string): Promise<b
   }
 }
 
-/** Makes a data directory that git ignores. */
+/** Creates a data directory that git ignores. */
 export async function makeClusterDirectory(path: string): Promise<void> {
   await makeDurably(path);
   ignoreDirectory(path);

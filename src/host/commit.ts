@@ -1,39 +1,42 @@
 /**
- * Finds the commit that this program was made of, without git: a package and an archive name it in a file, a checkout in the
- * files of its repository.
+ * Finds the commit that this program was built from, without running git. A package or an archive names it in a file;
+ * in a checkout it is read from the repository's files.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** git writes the commit there when it makes an archive (.gitattributes), .build/package.mjs when it makes a package. */
+/**
+ * The file that names the commit. git fills it in when it creates an archive (.gitattributes), and .build/package.mjs
+ * when it creates a package.
+ */
 const FILE = 'src/commit.txt';
 const COMMIT = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
 /**
- * The full hash; undefined when it cannot be found. The answer fits the files as they are now, so a process asks once, when it
- * starts.
+ * The full commit hash; undefined if it cannot be found. The result reflects the files as they are now, so a process
+ * should call this once, at startup.
  */
 export function commitOf(root = ROOT): string | undefined {
   return [textOf(join(root, FILE)), headOf(join(root, '.git'))].find((text) => text !== undefined && COMMIT.test(text));
 }
 
-/** Differs between releases, also where one takes the place of another in the same folder. */
+/** An id that differs between releases, even if one replaces another in the same folder. */
 export const programId = (): string => `${ROOT} ${commitOf() ?? ''}`;
 
-/** The files of a repository are those of gitrepository-layout(5). */
+/** The commit that HEAD points to, read from the files described in gitrepository-layout(5). */
 function headOf(dotGit: string): string | undefined {
   const git = directoryOf(dotGit);
   const head = git && textOf(join(git, 'HEAD'));
   if (head === undefined || !head.startsWith('ref: ')) return head;
   const name = head.slice('ref: '.length);
-  // Each worktree has a HEAD of its own; branches are shared.
+  // Each worktree has its own HEAD, but branches are shared.
   const shared = resolve(git ?? '', textOf(join(git ?? '', 'commondir')) ?? '');
   return textOf(join(shared, name)) ?? packed(textOf(join(shared, 'packed-refs')) ?? '', name);
 }
 
-/** In a worktree `.git` is a file that names the directory. */
+/** The git directory. In a worktree, `.git` is a file that names it. */
 function directoryOf(dotGit: string): string | undefined {
   if (!existsSync(dotGit)) return undefined;
   if (statSync(dotGit).isDirectory()) return dotGit;
@@ -47,7 +50,7 @@ const packed = (refs: string, name: string): string | undefined =>
     .find((line) => line.endsWith(` ${name}`))
     ?.split(' ')[0];
 
-/** Undefined when the file is missing or this user may not read it. */
+/** Reads a file; undefined if it is missing or this user may not read it. */
 function textOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8').trim();

@@ -1,6 +1,6 @@
 /**
- * Runs the program of a node as one script, with the compiled code of the functions that an earlier node has called. Without it
- * V8 compiles each function at its first call, which slows down a start, and a new leader in its first moments.
+ * Runs a node's program as one script, with V8's code cache for the functions that an earlier node has called. Without
+ * the cache V8 compiles each function at its first call, which slows down startup and a new leader's first moments.
  */
 import { chmodSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -9,22 +9,25 @@ import { cachedDataVersionTag, setFlagsFromString } from 'node:v8';
 import { constants, Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
 
-/** V8 checks the length of the compiled code and not its bytes: a damaged file would end the process. */
+/**
+ * The size of the code cache's checksum. V8 checks only the length of cached code and not its bytes, so a damaged file
+ * would crash the process.
+ */
 const CHECKSUM_BYTES = 4;
 
 /**
- * From now on V8 keeps the code of functions that are not called for long: a follower that has to lead needs it at once. Set from
- * the start, this makes Node compile its own modules, too.
+ * Makes V8 keep the bytecode of functions that have not been called for a long time, because a follower that becomes
+ * leader needs it at once. If set from the start, this flag would make Node recompile its own modules too.
  */
 export const keepUnusedCode = (): void => setFlagsFromString('--no-flush-bytecode');
 
 /**
- * The code that a released program brings with it, for its first start: that of the functions which a server calls while it loads. V8
- * takes it on each processor, since it is no machine code.
+ * The path of the code cache that a release ships for its first start. It covers the functions that a server calls
+ * while loading, and works on any CPU, since it is bytecode.
  */
 export const broughtCode = (file: string): string => `${file}.code`;
 
-/** Saves the compiled code for later nodes, unless it is saved already. */
+/** Saves the code cache for later nodes, unless it is already saved. */
 export type KeepCode = (write: (path: string, content: Uint8Array) => Promise<void>) => Promise<void>;
 
 export interface Compiled<Exports> {
@@ -33,11 +36,12 @@ export interface Compiled<Exports> {
 }
 
 /**
- * `file` holds one expression: a function with the parameters of a CommonJS module (.build/join.ts). Its content must never change,
- * because V8 would run saved code for another text of the same length.
+ * Runs a bundled script with its code cache. `file` holds one expression: a function with the parameters of a CommonJS
+ * module (.build/join.ts). Its content must never change, because V8 would run the cached code for any other text of
+ * the same length.
  */
 export function runCompiled<Exports extends object>(file: string): Compiled<Exports> {
-  // V8 takes only code that was made by its own version with the same flags.
+  // V8 accepts only code that was cached by the same version with the same flags.
   const codeFile = `${file}.${cachedDataVersionTag().toString(16)}.code`;
   const kept = readCode(codeFile);
   const cachedData = kept ?? readCode(broughtCode(file));
@@ -54,14 +58,14 @@ export function runCompiled<Exports extends object>(file: string): Compiled<Expo
     exports: module.exports,
     async keepCode(write) {
       if (isKept) return;
-      // V8 refuses compiled code that was made under other settings than those of a start.
+      // The flag is reset, because V8 rejects cached code that was created under different flags than those at startup.
       setFlagsFromString('--flush-bytecode');
       const code = script.createCachedData();
       try {
         await write(codeFile, Buffer.concat([code, checksumOf(code)]));
         chmodSync(codeFile, 0o644);
       } catch {
-        // The folder is read-only or the disk is full: the next start compiles again.
+        // The folder is read-only or the disk is full, so the next start compiles again.
       }
     },
   };
@@ -73,7 +77,7 @@ function checksumOf(code: Buffer): Buffer {
   return checksum;
 }
 
-/** Undefined when the file is missing, unreadable for this user, or damaged. */
+/** Reads a code cache; undefined if the file is missing, unreadable for this user, or damaged. */
 function readCode(path: string): Buffer | undefined {
   try {
     const content = readFileSync(path);

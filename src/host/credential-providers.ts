@@ -1,6 +1,7 @@
 /**
- * Asks programs for logins to registries (KEP-2133), also for single ServiceAccounts (KEP-4412): `credential-providers.yaml` in a
- * node's data directory is a CredentialProviderConfig of Kubernetes, and the programs are in `credential-providers/` next to it.
+ * Runs credential provider programs to get registry credentials (KEP-2133), also per ServiceAccount (KEP-4412).
+ * `credential-providers.yaml` in a node's data directory is a Kubernetes CredentialProviderConfig, and the programs are
+ * in `credential-providers/` next to it.
  */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -14,7 +15,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { readImageReference } from '#src/base/image-reference.ts';
 import { readYamlFile } from './user-files.ts';
 
-/** The time that Kubernetes' kubelet gives such a program, too. */
+/** The timeout for a provider program, the same as in Kubernetes' kubelet. */
 const ANSWER_MS = 60_000;
 const OUTPUT_CHARACTERS_MAX = 500;
 
@@ -25,10 +26,10 @@ interface Provider {
   apiVersion: string;
   args?: string[] | null;
   env?: { name: string; value: string }[] | null;
-  /** The program gets a token of the Pod's ServiceAccount, and its answer is valid for that account only. */
+  /** If set, the program gets a token of the Pod's ServiceAccount, and its response is valid for that account only. */
   tokenAttributes?: {
     serviceAccountTokenAudience: string;
-    /** `Token`: another token of the same account may get another answer. */
+    /** What responses are cached by. With `Token`, another token of the same account may get a different response. */
     cacheType?: 'ServiceAccount' | 'Token';
     requireServiceAccount?: boolean;
     requiredServiceAccountAnnotationKeys?: string[] | null;
@@ -36,9 +37,9 @@ interface Provider {
   } | null;
 }
 
-/** For which Pod a program is asked. */
+/** The ServiceAccount of the Pod for which a provider is run. */
 interface Asking {
-  /** The key under which answers are cached. */
+  /** The key under which responses are cached. */
   key: string;
   holder: CredentialHolder;
   serviceAccountToken: string;
@@ -51,7 +52,7 @@ interface Answer {
   auth?: Record<string, { username: string; password: string }> | null;
 }
 
-/** Reads durations such as `1h30m0s`. 0 means that an answer is not cached. */
+/** Parses a Go duration such as `1h30m0s`. 0 means that a response is not cached. */
 export function durationMs(given: string): number {
   const units: Record<string, number> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
   return [...given.matchAll(/([\d.]+)(h|ms|m|s)/g)].reduce(
@@ -60,7 +61,10 @@ export function durationMs(given: string): number {
   );
 }
 
-/** Faults: CLI_CREDENTIAL_PROVIDER, with the program and its error output. */
+/**
+ * Creates the credential lookup for a data directory. Faults: CLI_CREDENTIAL_PROVIDER, with the program and its error
+ * output.
+ */
 export function createCredentialProviders(data: string): RegistryLogins {
   const file = join(data, 'credential-providers.yaml');
   const kept = new BoundedCache<string, { untilMs: number; answer: Answer }>({ bytesMax: 8 * MIB });
@@ -106,13 +110,16 @@ export function createCredentialProviders(data: string): RegistryLogins {
     const answers = await Promise.allSettled(wanted.map((provider) => loginsBy(provider, named, account)));
     const logins = answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
     const failed = answers.find((answer) => answer.status === 'rejected');
-    // The logins of the other programs may be enough.
+    // One provider's failure is ignored if the others returned credentials, which may be enough.
     if (failed !== undefined && logins.length === 0) throw failed.reason;
     return logins;
   };
 }
 
-/** 'nobody': the program is not for this Pod, as in Kubernetes. */
+/**
+ * The ServiceAccount data for a provider. Returns 'nobody' if the provider does not apply to this Pod, as in
+ * Kubernetes.
+ */
 async function askingFor(
   wanted: NonNullable<Provider['tokenAttributes']>,
   account: PullingAccount | undefined,
@@ -150,7 +157,7 @@ async function run(
     child.once('error', (error) => reject(failed(error.message)));
     child.once('close', resolve);
   });
-  child.stdin.on('error', () => undefined); // A program need not read the question.
+  child.stdin.on('error', () => undefined); // A program does not have to read the request.
   const account = asking && {
     serviceAccountToken: asking.serviceAccountToken,
     serviceAccountAnnotations: asking.serviceAccountAnnotations,

@@ -1,6 +1,6 @@
 /**
- * Reads the dashboard's files. A package carries them. In a checkout another process builds them when a user opens the page and a
- * source has changed (.build/page.ts); until then nothing is read or built.
+ * Reads the dashboard's files. A package includes them. In a checkout, another process builds them when a user opens
+ * the page and a source file has changed (.build/page.ts); until then nothing is read or built.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -13,7 +13,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-/** .build/package.mjs puts them there. */
+/** The folder of the prebuilt page, where .build/package.mjs puts it. */
 const PACKED = join(ROOT, 'dashboard');
 const CACHE = '.cache/dashboard';
 const SOURCES = ['src/page', 'src/base', 'src/dashboard', 'src/lab', 'actors'];
@@ -21,21 +21,21 @@ const BUILDER = join(ROOT, '.build/page.ts');
 const BUILD_MS_MAX = 60_000;
 /** The interval between checks for changed sources. */
 const CHECK_MS = 2_000;
-/** Without folders: nothing outside of the built page can be named. */
+/** Valid file names contain no folders, so that nothing outside the built page can be requested. */
 const FILE_NAME = /^[\w-]+(\.[\w-]+)+$/;
 const COMPRESSED = '.br';
 
 export function createPageFiles(): PageFiles {
   let folder: Promise<string> | undefined;
   let lookedMs = -Infinity;
-  /** Folders of this process alone, by the state of the sources. */
+  /** The build folders that are private to this process, keyed by the hash of the sources. */
   const own = new Map<string, string>();
   const current = async (): Promise<string> => {
     if (existsSync(PACKED)) return PACKED;
     if (folder === undefined || performance.now() - lookedMs > CHECK_MS) {
       lookedMs = performance.now();
       folder = builtFolder(own);
-      // The next request tries again.
+      // After a failed build, the next request tries again.
       folder.catch(() => (folder = undefined));
     }
     return await folder;
@@ -52,7 +52,10 @@ export function createPageFiles(): PageFiles {
   };
 }
 
-/** Builds the page unless that was done for the present sources, and returns its folder. Faults: DASHBOARD_UNBUILT. */
+/**
+ * Builds the page unless it is already built for the current sources, and returns its folder. Faults:
+ * DASHBOARD_UNBUILT.
+ */
 export const dashboardOfCheckout = (): Promise<string> => builtFolder(new Map());
 
 async function builtFolder(own: Map<string, string>): Promise<string> {
@@ -77,7 +80,7 @@ async function built(folder: string): Promise<string> {
   return folder;
 }
 
-/** The owner of the files may be another user than that of the node. */
+/** Whether a folder is writable. The files may belong to a different user than the node runs as. */
 async function isWritable(folder: string): Promise<boolean> {
   try {
     await mkdir(folder, { recursive: true });
@@ -88,14 +91,14 @@ async function isWritable(folder: string): Promise<boolean> {
   }
 }
 
-/** Nobody else can put a page there. It goes with the process. */
+/** Creates a private temporary folder, in which nobody else can put a page. It is removed when the process exits. */
 async function ownFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'kontiki-dashboard-'));
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   return folder;
 }
 
-/** A hash that changes with every source of the page. */
+/** A hash that changes with any source file of the page. */
 async function stateOfPage(): Promise<string> {
   const hash = createHash('sha1');
   const add = async (path: string): Promise<void> => {

@@ -1,7 +1,8 @@
 /**
- * Adds to a node of an experiment on real processes the rules and settings that are tried, and ports that can fail. Only
- * `kontiki lab` starts such nodes. It sets a variable in their environment, and the same text must be in a file next to their
- * data, because processes that do not belong to the experiment may inherit the variable. No other node can be given faults.
+ * Equips a node of an experiment on real processes with the rules and settings under test, and with fault-injecting
+ * ports. Only `kontiki lab` starts such nodes. It sets a variable in their environment, and the same text must be in a
+ * file next to their data, because processes outside the experiment may inherit the variable. Faults cannot be injected
+ * into any other node.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,12 +19,12 @@ import { rulesFrom } from './rules-module.ts';
 
 export const EXPERIMENT = 'KONTIKI_EXPERIMENT';
 /**
- * A file in the directory of the cluster that says which experiment owns it and what its nodes try. It is hidden, because a
- * cluster begins only in a directory without visible files.
+ * The file in the cluster's directory that records which experiment owns it and what its nodes test. It is hidden,
+ * because a cluster can be created only in a directory without visible files.
  */
 export const OWNER = '.experiment';
 
-/** The content of the variable, as JSON. */
+/** The content of the environment variable, as JSON. */
 export interface Tried {
   settings: Partial<ReplicaSettings>;
   /** The path of a module with rules. */
@@ -36,7 +37,10 @@ export interface ExperimentParts {
   options: Pick<NodeOptions, 'replica' | 'rules'>;
 }
 
-/** Undefined for every node but those of an experiment. Faults: CONFIG_INVALID, LAB_RULES. */
+/**
+ * The experiment's additions for a node; undefined unless the node belongs to an experiment. Faults: CONFIG_INVALID,
+ * LAB_RULES.
+ */
 export async function experimentFor(data: string, log: Log): Promise<ExperimentParts | undefined> {
   const given = process.env[EXPERIMENT];
   if (given === undefined) return undefined;

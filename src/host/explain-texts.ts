@@ -1,8 +1,8 @@
-/** The texts of `kubectl explain`, which `.build/ensure-modules` has made. */
+/** The descriptions for `kubectl explain`, which `.build/ensure-modules` generates. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** Reads the texts at the first question. Where they are missing, everything else works. */
+/** Returns a lookup that loads the descriptions on first use. If they are missing, everything else still works. */
 export function explainTexts(): (typeName: string, field: string) => string | undefined {
   let texts: Record<string, string> | undefined;
   return (typeName, field) => {
@@ -11,7 +11,7 @@ export function explainTexts(): (typeName: string, field: string) => string | un
         const file = fileURLToPath(new URL('../../.cache/descriptions.json', import.meta.url));
         texts = JSON.parse(readFileSync(file, 'utf8')) as Record<string, string>;
       } catch {
-        texts = {}; // Not made on this machine.
+        texts = {}; // The descriptions were not generated on this machine.
       }
     }
     return texts[field === '' ? typeName : `${typeName}.${field}`];

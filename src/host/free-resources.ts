@@ -1,6 +1,6 @@
 /**
- * Measures what is free on this machine: memory, space on the disks with the node's data and the engine's images, and process
- * ids.
+ * Measures the free resources of this machine: memory, space on the disks with the node's data and the engine's images,
+ * and process ids.
  */
 import { readFileSync, statfsSync } from 'node:fs';
 import { stat, statfs } from 'node:fs/promises';
@@ -8,7 +8,7 @@ import { freemem } from 'node:os';
 import type { DiskRoom, HostRoom } from '#src/kubelet/stats/disk-meter.ts';
 
 interface MeasuredDisk {
-  /** The number of the device. */
+  /** The device number. */
   device: number;
   room: DiskRoom;
 }
@@ -17,12 +17,12 @@ interface MeasuredDisk {
 export async function hostRoom(data: string, images?: string): Promise<HostRoom> {
   const [own, other] = await Promise.all([
     diskAt(data),
-    // This user may be without access to the directory, or it may have moved.
+    // This user may have no access to the directory, or it may have moved.
     images === undefined ? undefined : diskAt(images).catch(() => undefined),
   ]);
   const pids = pidsOf();
   return {
-    // Includes memory that the kernel would free.
+    // This includes memory that the kernel could reclaim.
     memoryAvailableBytes: freemem(),
     disk: own.room,
     ...(other && !isSameDisk(own, other) ? { imageDisk: other.room } : {}),
@@ -44,7 +44,10 @@ async function diskAt(path: string): Promise<MeasuredDisk> {
   };
 }
 
-/** Subvolumes of Btrfs have device numbers of their own and share the space of their disk. */
+/**
+ * Whether two paths are on the same disk. Btrfs subvolumes have their own device numbers but share the space of their
+ * disk, so the sizes are compared too.
+ */
 export const isSameDisk = (a: MeasuredDisk, b: MeasuredDisk): boolean =>
   a.device === b.device || (a.room.bytes === b.room.bytes && a.room.availableBytes === b.room.availableBytes);
 
@@ -60,6 +63,6 @@ function pidsOf(): HostRoom['pids'] {
     const used = Number(/\/(\d+) /.exec(read('loadavg'))?.[1]);
     return max > 0 && used > 0 ? { max, used } : undefined;
   } catch {
-    return undefined; // Not Linux.
+    return undefined; // This system is not Linux.
   }
 }

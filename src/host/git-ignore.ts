@@ -16,8 +16,8 @@ export function ignoreDirectory(directory: string): void {
 }
 
 /**
- * Adds a file to `info/exclude` of the repository around it, if there is one. Unlike a `.gitignore`, that changes nothing that
- * the user would commit. `path` is absolute and without links.
+ * Adds a file to `info/exclude` of the enclosing git repository, if there is one. Unlike a `.gitignore`, that changes
+ * nothing that the user would commit. `path` is absolute, with links resolved.
  */
 export function excludeFile(path: string): void {
   try {
@@ -28,7 +28,7 @@ export function excludeFile(path: string): void {
       if (folder === dirname(folder)) return;
     }
   } catch {
-    // The repository belongs to another user. The file itself is written, and readable for its owner only.
+    // The repository belongs to another user. The key file itself is still written, and only its owner can read it.
   }
 }
 
@@ -41,7 +41,10 @@ export function excludeStandardOutput(): void {
   }
 }
 
-/** The folder with `info/exclude`, for the top of a work tree. In worktrees and submodules `.git` is a file that names it. */
+/**
+ * The git directory with `info/exclude`, if `folder` is the top of a work tree. In worktrees and submodules, `.git` is
+ * a file that names it.
+ */
 function repositoryAt(folder: string): string | undefined {
   const mark = join(folder, '.git');
   const facts = statSync(mark, { throwIfNoEntry: false });

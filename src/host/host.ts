@@ -1,8 +1,9 @@
 /**
- * One server on a real machine: a process with real drivers, from its start to its end.
+ * Runs a server node on a real machine: a process with real drivers, from startup to exit.
  * Owns: the drivers that only servers get, and files that a node keeps next to its data.
- * Never imports src/cli: the commands start nodes, find them and end them.
- * Read next: world.ts (the other drivers), running.ts (signals and exit codes), agent.ts, cluster-files.ts, compiled.ts.
+ * Never imports src/cli, whose commands start, find and stop nodes.
+ * Read next: world.ts (the other drivers), running.ts (signals and exit codes), agent.ts, cluster-files.ts,
+ * compiled.ts.
  */
 import { availableParallelism, loadavg } from 'node:os';
 import { resolve } from 'node:path';
@@ -31,16 +32,16 @@ import { type HostOptions, worldOf, writerOf } from './world.ts';
 /** A leader that has run for this long has executed all its code at least once. */
 const SETTLED_SECONDS = 8;
 
-/** Nothing waits long for a processor. */
+/** Whether the machine's load is low, so that nothing waits long for a CPU. */
 const isCalm = (): boolean => loadavg()[0]! < availableParallelism();
 
-/** Others elect another leader when this node is paused for too long. */
+/** Whether this node leads other voters, which would elect another leader if it paused for too long. */
 function isFollowed(node: Pick<Node, 'inspect'>): boolean {
   const status = node.inspect()?.members.status();
   return status?.role === 'leader' && status.voters.length > 1;
 }
 
-/** Runs the server until it has ended. */
+/** Runs the server until it exits. */
 export async function runNode(options: HostOptions): Promise<never> {
   const { data, config, logFile, keepCode } = options;
   const log = createLog({ level: config.logLevel, ...writerOf(logFile) }, config.name);

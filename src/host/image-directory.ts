@@ -1,11 +1,14 @@
-/** Remembers the directory in which the container engine keeps its images. */
+/** Caches the directory in which the container engine keeps its images. */
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** The answer is kept for this time: the engine may restart with another directory, and each question costs it some work. */
+/** How long the result is cached. The engine may restart with another directory, but each query costs it some work. */
 const KNOWN_MS = 300_000;
-/** The wait after a question that failed. */
+/** The delay before a failed query is retried. */
 const AGAIN_MS = 60_000;
-/** An engine that hangs must not keep the node from seeing that its machine runs short. */
+/**
+ * The timeout of a query. An engine that hangs must not keep the node from noticing that its machine is low on
+ * resources.
+ */
 const ANSWER_MS = 2000;
 
 export function createImageDirectory(
@@ -16,7 +19,7 @@ export function createImageDirectory(
   let askAtMs = -Infinity;
 
   async function learn(): Promise<void> {
-    // There is one question at a time, however long it takes.
+    // Only one query runs at a time, however long it takes.
     askAtMs = Infinity;
     try {
       known = await ask();

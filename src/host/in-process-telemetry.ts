@@ -1,6 +1,7 @@
 /**
- * Runs the telemetry of an agent within the agent's own process: a separate process would take half as much memory as the agent has. In
- * return its long work is done in slices. A bug in it stops only telemetry, which then restarts like a crashed process.
+ * Runs an agent's telemetry inside the agent's own process, because a separate process would add half as much memory
+ * again. In return, its long work is done in slices. A bug in it stops only telemetry, which then restarts like a
+ * crashed process.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdirSync } from 'node:fs';
@@ -13,13 +14,13 @@ import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 
 export interface Within {
   companions: Companions;
-  /** Call it for an exception that nobody has caught. Returns false when telemetry has not caused it. */
+  /** Call this for an uncaught exception. Returns false if telemetry did not cause it. */
   hasFailed: (error: unknown) => boolean;
 }
 
 /** `directory` is the node's data directory. */
 export function createWithin(directory: string): Within {
-  /** Holds, in all work that telemetry has begun, the function that ends it. */
+  /** The async context of all work that telemetry has started. It holds the function that stops telemetry. */
   const owner = new AsyncLocalStorage<(why: string) => void>();
   return {
     hasFailed(error) {
@@ -39,7 +40,7 @@ export function createWithin(directory: string): Within {
           clock: createClock(),
           directory: own,
           ended: () => undefined,
-          // The node's answers are not the work of telemetry.
+          // The node's handling of a message runs outside that context, because it is not telemetry's work.
           send: (message) => setImmediate(() => owner.exit(() => !isOver && on.message(message))),
         });
         const take = (message: object): void =>

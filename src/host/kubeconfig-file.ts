@@ -1,13 +1,13 @@
 /**
- * The kubeconfig in a node's data directory: lists its API servers, and updates them as members join, leave and move. The
- * user's changes are kept. Pure; host.ts reads and writes the file.
+ * Edits the kubeconfig in a node's data directory: lists its API servers, and updates them as members join, leave and
+ * move. The user's changes are kept. Pure; host.ts reads and writes the file.
  */
 import { type Document, isMap, isSeq, parse, parseDocument, type YAMLMap } from 'yaml';
 
 const PREFIX = 'kontiki-';
 const SHARED = 'kontiki';
 const USER = 'kontiki-admin';
-/** The form in which kubectl writes the file. */
+/** The YAML formatting that kubectl uses when it writes the file. */
 const FORM = { lineWidth: 0, indentSeq: false };
 
 interface ContextEntry {
@@ -23,7 +23,7 @@ interface Entry {
 export interface Server {
   /** The name of the node, or the address when the file does not name the node. */
   name: string;
-  /** HOST:PORT */
+  /** The server's address, as HOST:PORT. */
   address: string;
 }
 
@@ -53,7 +53,7 @@ export interface Credentials {
 const decode = (data = ''): string => Buffer.from(data, 'base64').toString('utf8');
 const encode = (text: string): string => Buffer.from(text).toString('base64');
 
-/** The administrator's credentials in a file that Kontiki has written; undefined in any other. */
+/** The administrator's credentials in a kubeconfig that Kontiki wrote; undefined for any other file. */
 export function credentialsIn(text: string): Credentials | undefined {
   const file = parse(text) as { clusters?: Entry[]; users?: { name?: string; user?: Record<string, string> }[] } | null;
   const cluster = file?.clusters?.find(({ name }) => name === SHARED)?.cluster;
@@ -68,7 +68,7 @@ export function credentialsIn(text: string): Credentials | undefined {
   };
 }
 
-/** The text with other credentials of the administrator, in all entries of this cluster. */
+/** Replaces the administrator's credentials in all entries of this cluster. */
 export function withCredentials(text: string, { authorityPem, certificatePem, privateKeyPem }: Credentials): string {
   const document = parseDocument(text);
   const clusters = document.get('clusters');
@@ -86,9 +86,9 @@ export function withCredentials(text: string, { authorityPem, certificatePem, pr
 }
 
 /**
- * The text with a context for each of these nodes, given by name and HOST:PORT. The default context leads to `own`, the node in
- * whose directory the file is. A default context that leads to none of the nodes stays, because it names a load balancer.
- * Undefined when nothing changes or when Kontiki did not write the file.
+ * Updates the kubeconfig to have a context for each of these nodes, given by name and HOST:PORT. The default context
+ * points to `own`, the node in whose directory the file is. A default context that points to none of the nodes is kept,
+ * because it names a load balancer. Returns undefined if nothing changes or if Kontiki did not write the file.
  */
 export function withNodes(text: string, nodes: Readonly<Record<string, string>>, own: string): string | undefined {
   const document = parseDocument(text);
@@ -103,7 +103,7 @@ export function withNodes(text: string, nodes: Readonly<Record<string, string>>,
   const left: string[] = [];
   for (const item of [...clusters.items]) {
     const name = String(item.get('name'));
-    // A context of another cluster may have such a name, too.
+    // The CA is compared too, because an entry of another cluster may have a similar name.
     if (!name.startsWith(PREFIX) || item.getIn(['cluster', 'certificate-authority-data']) !== authority) continue;
     addresses.add(item.getIn(['cluster', 'server']));
     const address = nodes[name.slice(PREFIX.length)];
@@ -128,11 +128,11 @@ export function withNodes(text: string, nodes: Readonly<Record<string, string>>,
 
 export interface Context {
   name: string;
-  /** HOST:PORT */
+  /** The context's server address, as HOST:PORT. */
   address: string;
 }
 
-/** The contexts that lead to the cluster of the file's first entry, beginning with the one that kubectl uses now. */
+/** The contexts that point to the cluster of the file's first entry, starting with kubectl's current context. */
 export function contextsIn(text: string): Context[] {
   const file = parse(text) as { clusters?: Entry[]; contexts?: ContextEntry[]; 'current-context'?: string } | null;
   const clusters = file?.clusters ?? [];
@@ -147,7 +147,7 @@ export function contextsIn(text: string): Context[] {
   return found.toSorted((a, b) => isCurrent(b) - isCurrent(a));
 }
 
-/** The text with this context as the current one, otherwise unchanged. */
+/** Sets the current context, and leaves the rest of the text unchanged. */
 export function withCurrent(text: string, context: string): string {
   const document = parseDocument(text);
   document.set('current-context', context);

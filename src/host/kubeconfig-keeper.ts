@@ -1,5 +1,5 @@
 /**
- * Keeps a kubeconfig for all nodes in the data directory of each node, up to date while the node runs. When a machine is lost,
+ * Keeps an up-to-date kubeconfig for all nodes in each node's data directory while the node runs. If a machine is lost,
  * every other one has what an operator needs.
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -15,10 +15,10 @@ import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
 import { writeOutput } from './output-file.ts';
 
 const CHECK_MS = 2000;
-/** The interval between checks of the certificates, each of which decodes them. */
+/** The interval between certificate checks, which is longer because each has to decode the certificates. */
 const RENEWAL_CHECK_MS = 10_000;
 
-/** `own` is HOST:PORT of this node's API. The file is updated until the process ends. */
+/** Keeps the kubeconfig updated until the process exits. `own` is the HOST:PORT of this node's API. */
 export function keepKubeconfig(options: {
   data: string;
   own: string;
@@ -36,13 +36,14 @@ export function keepKubeconfig(options: {
     const isDue = performance.now() - renewedMs >= RENEWAL_CHECK_MS;
     if (isDue && replica.leader !== undefined && !existsSync(join(data, 'birth.json'))) {
       await renew();
-      // The first file is written below.
+      // If the file does not exist yet, it is written below and checked in the next round.
       if (existsSync(file)) renewedMs = performance.now();
     }
     const wanted = JSON.stringify(apis);
-    // The whole status takes half a millisecond.
+    // With nothing to do, the next check can wait longer, since reading the whole status takes half a millisecond.
     if (wanted === done) return RENEWAL_CHECK_MS;
-    // A node without a leader may have been removed. The first node gets its kubeconfig while it bootstraps.
+    // Nothing is written without a leader, because the node may have been removed. The first node gets its kubeconfig
+    // during bootstrap.
     if (wanted === '{}' || replica.leader === undefined || existsSync(join(data, 'birth.json'))) return;
     const text = existsSync(file)
       ? withNodes(readFileSync(file, 'utf8'), apis, own)

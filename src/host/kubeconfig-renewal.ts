@@ -1,6 +1,6 @@
 /**
- * Replaces the certificate in the kubeconfig of a data directory when it was withdrawn or is about to expire. Anyone who can
- * read the data directory is an administrator in any case, so on a server's machine there is always a kubeconfig that works.
+ * Replaces the certificate in a data directory's kubeconfig when it was revoked or is about to expire. Anyone who can
+ * read the data directory is an administrator anyway, so a server's machine always has a working kubeconfig.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
@@ -8,7 +8,7 @@ import type { Node } from '#src/node/node.ts';
 import { type Credentials, credentialsIn, withCredentials } from './kubeconfig-file.ts';
 import { writeOutput } from './output-file.ts';
 
-/** Looks at the files, and writes those that need it. */
+/** Returns a function that checks the kubeconfig files and rewrites those that need it. */
 export function createKubeconfigRenewal({
   data,
   node,
@@ -20,7 +20,7 @@ export function createKubeconfigRenewal({
   const own = join(data, 'kubeconfig');
   const shared = join(above, 'kubeconfig');
   const admin = join(data, 'admin.json');
-  /** What was read last, by file: decoding it costs more than reading it. */
+  /** The last read content of each file, cached because decoding it costs more than reading it. */
   const known = new Map<string, { text: string; credentials: Credentials | undefined }>();
 
   let isNoted = false;
@@ -50,7 +50,7 @@ export function createKubeconfigRenewal({
       await write(own, withCredentials(mine.text, credentials));
       if (existsSync(admin)) await write(admin, `${JSON.stringify(credentials)}\n`);
     }
-    // A local cluster has one for all, next to the directories of its nodes.
+    // A local cluster also has one shared kubeconfig, next to the directories of its nodes.
     const common = existsSync(join(above, 'cluster.json')) ? read(shared) : undefined;
     if (common?.credentials !== undefined && node.isOutdated(common.credentials))
       await write(shared, withCredentials(common.text, credentials));

@@ -1,4 +1,7 @@
-/** Files in a node's data directory that say where it was at its last start: the commands find it there, and so does its next start. */
+/**
+ * The files in a node's data directory that record its addresses at its last start. CLI commands use them to find the
+ * node, and so does its next start.
+ */
 import { join } from 'node:path';
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -15,12 +18,15 @@ const NOT_NOTED: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-/** In a node's data directory: HOST:PORT of its API at its last start. */
+/** The file in a node's data directory with the HOST:PORT of its API at its last start. */
 export const API_ADDRESS = 'api-address';
-/** HOST:PORT at which other nodes dialled it. */
+/** The file with the HOST:PORT at which other nodes dialled this node. */
 export const PEER_ADDRESS = 'peer-address';
 
-/** Without these files the commands would ask the first node only, which may be the one that is lost. */
+/**
+ * Saves the node's addresses. Without these files, commands would contact only the first node, which may be the one
+ * that is down.
+ */
 export async function noteAddresses(data: string, { api: { host, port }, peer }: NodeConfig, log: Log): Promise<void> {
   try {
     await writeClusterFile(join(data, PEER_ADDRESS), `${peer.advertise}\n`);
@@ -30,5 +36,8 @@ export async function noteAddresses(data: string, { api: { host, port }, peer }:
   }
 }
 
-/** In an agent's data directory: its last `AgentStatus`, since no command has the right to ask the cluster from there. */
+/**
+ * The file in an agent's data directory with its last `AgentStatus`, needed because no command has permission to query
+ * the cluster from there.
+ */
 export const AGENT_STATUS = 'agent-status.json';

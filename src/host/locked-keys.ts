@@ -1,7 +1,8 @@
 /**
- * Keys of a data directory that the operator locks with a separate key. The files below have the node's private keys and the
- * cluster's key, which opens the Secrets in log, snapshots and backups. Without such a key they are readable for the node's user, so
- * that a machine starts unattended; with one, the disk alone is not enough to decrypt them.
+ * Encrypts the key files of a data directory with a separate key that the operator provides. These files hold the
+ * node's private keys and the cluster key, which decrypts the Secrets in the log, snapshots and backups. Without an
+ * operator key they are readable by the node's user, so that a machine can start unattended; with one, the disk alone
+ * is not enough to decrypt them.
  *
  * The operator's key is the content of the file that KONTIKI_KEY_FILE names, or the systemd credential `kontiki-key`.
  */
@@ -14,7 +15,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 
-/** `birth.json` exists until a new cluster has its first objects. */
+/** The files that are encrypted. `birth.json` exists only until a new cluster has its first objects. */
 const LOCKED = ['pki.json', 'birth.json'];
 const MAGIC = new TextEncoder().encode('kontiki-locked-1\n');
 const CONTEXT = 'kontiki locked file v1';
@@ -22,7 +23,10 @@ const KEY_CHARACTERS_MIN = 32;
 const VARIABLE = 'KONTIKI_KEY_FILE';
 const CREDENTIAL = 'kontiki-key';
 
-/** Undefined when the operator gives no key. Faults: KEY_FILE; the content of the file is in no message. */
+/**
+ * Reads the operator's key; undefined if none is given. Faults: KEY_FILE, whose message never includes the file's
+ * content.
+ */
 export function operatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | undefined {
   const credential = join(env['CREDENTIALS_DIRECTORY'] ?? '/nonexistent', CREDENTIAL);
   const path = env[VARIABLE] ?? (existsSync(credential) ? credential : undefined);
@@ -44,7 +48,10 @@ export function operatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | 
   return createHash('sha256').update(text).digest();
 }
 
-/** Files that are still readable are locked when the directory is. */
+/**
+ * Wraps a data directory so that its key files are encrypted. Files that are still unencrypted are encrypted when the
+ * directory is locked.
+ */
 export function lockedKeys(
   disk: DataDirectory,
   crypto: Pick<Crypto, 'sealNow' | 'openNow'>,
@@ -74,7 +81,7 @@ export function lockedKeys(
 
 const isLocked = (bytes: Uint8Array): boolean => MAGIC.every((byte, at) => bytes[at] === byte);
 
-/** The content of such a file, for commands that are given its path. Faults: KEY_FILE, those of reading. */
+/** Reads and decrypts a key file, for commands that are given its path. Faults: KEY_FILE, and those of reading. */
 export function readUnlocked(path: string, crypto: Pick<Crypto, 'openNow'>): Uint8Array {
   const bytes = readFileSync(path);
   return isLocked(bytes) ? unlocked(bytes, path, crypto, operatorKey()) : bytes;
@@ -100,7 +107,7 @@ function unlocked(
   }
 }
 
-/** These files are written whole, by writeWhole. */
+/** Wraps a key file for encryption. These files are always written as a whole, by `writeWhole`. */
 function lockedFile(
   file: DiskFile,
   crypto: Pick<Crypto, 'sealNow' | 'openNow'>,

@@ -1,17 +1,20 @@
 /**
- * Lowers the priority of this process for the first moments of its stop: on a machine with several nodes the new leader matters more.
- * On a busy machine it stays as it is. There the lower priority would keep this process from running at all, also from raising it again,
- * until the command that has asked for the stop kills it.
+ * Lowers the priority of this process for the first moments of its shutdown, because on a machine with several nodes
+ * the new leader matters more. On a busy machine the priority is left alone: a lower one would keep this process from
+ * running at all, even to raise it again, until the command that requested the stop kills it.
  */
 import { appendFileSync, readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism, getPriority, setPriority } from 'node:os';
 
-/** Gives a third of the processor time of other processes. A user who may not raise it again keeps it until the end. */
+/**
+ * This niceness gives a third of the CPU time that other processes get. A user who may not raise the priority again
+ * keeps it until the process exits.
+ */
 const NICE = 5;
 const GIVEN_MS = 1000;
 /**
- * With autogroup scheduling the priority of a thread counts only within its session, and this process would still delay threads
- * of other nodes.
+ * The autogroup's priority is lowered too. With autogroup scheduling a thread's priority counts only within its
+ * session, so this process would still delay other nodes.
  */
 const SESSION = '/proc/self/autogroup';
 
@@ -23,10 +26,13 @@ export function giveWay(loads = () => readFileSync('/proc/loadavg', 'utf8')): vo
   }
 }
 
-/** `loads` is the text of `/proc/loadavg`: the averages of 1, 5 and 15 minutes, then RUNNING/ALL threads at this moment. */
+/**
+ * Whether the machine has more runnable threads than CPUs. `loads` is the content of `/proc/loadavg`: the averages of
+ * 1, 5 and 15 minutes, then the current RUNNING/ALL threads.
+ */
 export function isBusy(loads: string, processors: number): boolean {
   const [lastMinute = '', , , threads = ''] = loads.split(' ');
-  // This thread runs, too.
+  // The calling thread is subtracted from the running ones.
   return Number(lastMinute) > processors || Number.parseInt(threads, 10) - 1 > processors;
 }
 
@@ -41,21 +47,21 @@ function standBack(): void {
   }, GIVEN_MS).unref();
 }
 
-/** Each thread has a priority of its own, and the last thread to end frees all memory. */
+/** Sets the niceness of all threads. Each has its own priority, and the last one to exit frees all memory. */
 function setThreads(nice: number): void {
   for (const thread of readdirSync('/proc/self/task')) {
     try {
       setPriority(Number(thread), nice);
     } catch {
-      // The thread has just ended, or this user may only lower priorities.
+      // The thread has just exited, or this user may only lower priorities.
     }
   }
 }
 
-/** Without a session of its own the process shares that of a terminal, whose priority must stay. */
+/** Whether the process has its own session. Otherwise it shares that of a terminal, whose priority must not change. */
 function hasOwnSession(): boolean {
   const stat = readFileSync('/proc/self/stat', 'utf8');
-  // The name of the process may contain any character; the other fields begin after the last bracket.
+  // The process name may contain any character; the other fields begin after the last parenthesis.
   const [, , , session] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return session === String(process.pid);
 }

@@ -1,4 +1,7 @@
-/** The facts about the machine and the process that a node is given: system, addresses, routes, memory. */
+/**
+ * Collects the information about the machine and the process that a node is given: system, addresses, routes and
+ * memory.
+ */
 import { lookup } from 'node:dns/promises';
 import { readdirSync, readFileSync } from 'node:fs';
 import { arch, type NetworkInterfaceInfo, networkInterfaces, release } from 'node:os';
@@ -9,7 +12,7 @@ import type { NodeConfig } from '#src/node/config.ts';
 import type { ProcessFacts } from '#src/node/metrics.ts';
 import type { HostFacts } from '#src/node/node.ts';
 
-/** Ranges the host routes already, so that the cluster chooses others. */
+/** The ranges that the host already routes, so that the cluster can choose others. */
 export function hostRoutes(): string[] {
   try {
     const lines = readFileSync('/proc/net/route', 'utf8').trim().split('\n').slice(1);
@@ -24,11 +27,11 @@ export function hostRoutes(): string[] {
       return bits === 0 ? [] : [`${address(destination)}/${bits}`];
     });
   } catch {
-    return []; // Not Linux: nothing to avoid that we could know of.
+    return []; // This system is not Linux, so its routes cannot be read.
   }
 }
 
-/** 0: not Linux, or no limit. */
+/** The cached open file limit; 0 if there is no limit or the system is not Linux. */
 let openFilesMax: number | undefined;
 
 export function processFacts(): ProcessFacts {
@@ -38,10 +41,10 @@ export function processFacts(): ProcessFacts {
   try {
     openFiles = readdirSync('/proc/self/fd').length;
   } catch {
-    openFiles = undefined; // Not Linux.
+    openFiles = undefined; // This system is not Linux.
   }
   const virtualKb = /^VmSize:\s+(\d+) kB$/m.exec(firstLine('/proc/self/status'))?.[1];
-  // Node raises the limit when it starts, and then it stays.
+  // The limit is read once, because Node raises it at startup and it does not change afterwards.
   openFilesMax ??= Number(/^Max open files\s+(\d+)/m.exec(firstLine('/proc/self/limits'))?.[1] ?? 0);
   return {
     cpuSeconds: (user + system) / 1e6,
@@ -60,7 +63,7 @@ function firstLine(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {
-    return ''; // Not on this system.
+    return ''; // This system has no such file.
   }
 }
 

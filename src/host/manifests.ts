@@ -11,19 +11,19 @@ import { ROOT } from './dashboard-files.ts';
 
 const FEDERATION = fileURLToPath(new URL('../../cluster-config/federation.jsonl', import.meta.url));
 const DIRECTORY = fileURLToPath(new URL('../../cluster-config/manifests/', import.meta.url));
-/** Finds type and name of an object in its first lines. */
+/** Matches the type and name of an object in its first lines of YAML. */
 const HEAD =
   /^apiVersion: (?<apiVersion>\S+)\nkind: (?<kind>\S+)\nmetadata:(?: \{ |\n {2})name: '?(?<name>[^\s',}]+)'?(?:\n {2}namespace: (?<namespace>\S+))?/m;
 
 const DOCUMENT_END = /^---$/m;
 
-/** The same of an object that is one line of JSON. */
+/** Matches the type and name of an object that is one line of JSON. */
 const LINE_HEAD =
   /^\{"apiVersion":"(?<apiVersion>[^"]+)","kind":"(?<kind>[^"]+)","metadata":\{"name":"(?<name>[^"]+)"(?:,"namespace":"(?<namespace>[^"]+)")?/;
 
 interface File {
   text: string;
-  /** Definitions of custom resources are long, and JSON is read a hundred times as fast as YAML. */
+  /** True for a file of JSON lines. CRDs are long, and JSON is parsed a hundred times as fast as YAML. */
   isJson: boolean;
 }
 
@@ -37,15 +37,18 @@ function files(): File[] {
 }
 
 /**
- * The same objects as lines of JSON. A package has its manifests in this form, and a checkout keeps them next to the joined
- * program: reading YAML is a tenth of the first start of a cluster.
+ * Converts YAML manifests to lines of JSON. A package ships its manifests in this form, and a checkout caches them next
+ * to the bundled program, because parsing YAML takes a tenth of a cluster's first start.
  */
 export function linesOf(yaml: string): string {
   const objects = yaml.split(DOCUMENT_END).map((text) => parse(text) as KubeObject | null);
   return objects.flatMap((object) => (object === null ? [] : [`${JSON.stringify(object)}\n`])).join('');
 }
 
-/** Here .build/join.ts keeps the lines of a manifest. The content gives the name, so lines of an older manifest are never read. */
+/**
+ * The path at which .build/join.ts caches the JSON lines of a manifest. The name is a hash of the content, so the lines
+ * of an older manifest are never read.
+ */
 export const linesFileOf = (yaml: string): string =>
   join(ROOT, '.cache/manifests', `${createHash('sha256').update(yaml).digest('hex').slice(0, 16)}.jsonl`);
 
@@ -53,11 +56,11 @@ function asLines(file: File): File {
   const path = file.isJson ? undefined : linesFileOf(file.text);
   if (path === undefined || !existsSync(path)) return file;
   const text = readFileSync(path, 'utf8');
-  // A power cut leaves a new file empty.
+  // A power cut can leave a new file empty, so an incomplete cache is ignored.
   return text.endsWith('\n') ? { text, isJson: true } : file;
 }
 
-/** The kinds that a cluster gets by being in a federation, a line for each. */
+/** Reads the CRDs that a cluster gets by joining a federation, one per line. */
 export async function readFederationKinds(): Promise<KubeObject[]> {
   const text = await readFile(FEDERATION, 'utf8');
   return text
@@ -79,8 +82,9 @@ export function manifestsVersion(): string {
 }
 
 /**
- * Every new leader asks for the objects while clients write, and parsing all of them would delay the clients. So objects that
- * exist are not parsed, and each other object is parsed in a turn of its own.
+ * Reads the manifests' objects. Every new leader does this while clients are writing, and parsing all of them would
+ * delay those clients. So objects that already exist are not parsed, and each of the others is parsed in its own
+ * event-loop turn.
  */
 export async function readManifests(isThere?: (head: KubeObject) => Promise<boolean>): Promise<KubeObject[]> {
   const objects: KubeObject[] = [];

@@ -1,7 +1,8 @@
 /**
- * Writes files that the user has named: reports, backups, kubeconfigs. Every command uses it. It tests before the work whether
- * the file can be written. A plain file gets all of its new content or keeps the old one, and it keeps its mode and owner. Links
- * stay links. A pipe or a device is written to and never replaced.
+ * Writes the output files that a user has named, such as reports, backups and kubeconfigs; every command uses it. It
+ * checks before the work starts whether the file can be written. A regular file either gets all of its new content or
+ * keeps the old, and it keeps its mode and owner. Links stay links. A pipe or a device is written to and never
+ * replaced.
  */
 import { closeSync, constants, openSync, rmSync, type Stats, writeSync } from 'node:fs';
 import { access, chmod, chown, copyFile, lstat, open, readlink, realpath, rename, rm } from 'node:fs/promises';
@@ -9,27 +10,27 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { excludeFile } from './git-ignore.ts';
 
-/** Linux follows as many. */
+/** The maximum number of symbolic links that are followed, as in Linux. */
 const LINKS_MAX = 40;
 const OWNERS_MODE = 0o600;
-/** The exit code of a process that a signal ended is this much above the signal's number. */
+/** A process that was killed by a signal exits with this number plus the signal's number. */
 const SIGNALLED = 128;
 
 export type Write = (chunk: Uint8Array) => void;
 
 export interface OutputOptions {
-  /** A new file is readable for its owner only, and git ignores the file. */
+  /** If true, a new file is readable only by its owner, and git ignores it. */
   isSecret?: boolean;
-  /** Checks a plain file before it replaces the old one. When it throws, the old file stays. */
+  /** Validates a regular file before it replaces the old one. If this throws, the old file is kept. */
   check?: (path: string) => Promise<void>;
 }
 
 interface Place {
   /** The path after all links are resolved. */
   path: string;
-  /** Undefined when the file does not exist yet. */
+  /** The file's stats; undefined if it does not exist yet. */
   facts: Stats | undefined;
-  /** True when a new file takes the name of the old one; false when the existing file is written to. */
+  /** True if a new file is renamed over the old one; false if the existing file is written to. */
   isReplaced: boolean;
 }
 
@@ -38,7 +39,7 @@ export class OutputFile {
   readonly #place: Place;
   readonly #options: OutputOptions;
 
-  /** Use `outputTo`. */
+  /** Do not call this directly; use `outputTo`. */
   constructor(name: string, place: Place, options: OutputOptions) {
     this.#name = name;
     this.#place = place;
@@ -50,12 +51,12 @@ export class OutputFile {
     return this.#place.path;
   }
 
-  /** Returns true if the output is a plain file, which can be read back. */
+  /** Returns true if the output is a regular file, which can be read back. */
   get isPlain(): boolean {
     return this.#place.isReplaced;
   }
 
-  /** Faults: CLI_CANNOT_WRITE; whatever `content` throws. */
+  /** Writes the content. Faults: CLI_CANNOT_WRITE, and whatever `content` throws. */
   async write(content: string | Uint8Array | ((write: Write) => Promise<void>)): Promise<void> {
     const fill =
       typeof content === 'function'
@@ -65,7 +66,7 @@ export class OutputFile {
     if (this.#place.isReplaced) await this.#replace(fill, typeof content === 'function');
     else {
       const { path, facts } = this.#place;
-      // A file that is open elsewhere, as /dev/stdout is, may have content already.
+      // A file that is open elsewhere, such as /dev/stdout, is appended to, because it may already have content.
       const how = facts?.isFile() === true && !isOpenFile(path) ? constants.O_TRUNC : constants.O_APPEND;
       await this.#fill(path, constants.O_WRONLY | how, fill);
     }
@@ -96,7 +97,7 @@ export class OutputFile {
     }
   }
 
-  /** A plain file is durable when the promise resolves. */
+  /** Opens and fills a file. A regular file is durable when the promise resolves. */
   async #fill(path: string, how: number, fill: (write: Write) => Promise<void> | void): Promise<void> {
     const mode = this.#options.isSecret === true || this.#place.facts !== undefined ? OWNERS_MODE : 0o666;
     // Opening a pipe waits for a reader, which must not keep the process alive.
@@ -142,7 +143,10 @@ function cannotWrite(name: string, error: unknown): Fault {
   return new Fault('CLI_CANNOT_WRITE', `${name} cannot be written: ${messageOf(error)}; name another place`, 'never');
 }
 
-/** Returns true if the path is an open file of a process. Its name may belong to another file by now. */
+/**
+ * Returns true if the path refers to a process's open file in /proc. The file's original name may belong to another
+ * file by now.
+ */
 const isOpenFile = (path: string): boolean => path.startsWith('/proc/');
 
 async function placeOf(name: string): Promise<Place> {
@@ -152,7 +156,7 @@ async function placeOf(name: string): Promise<Place> {
     path = join(directory, basename(path));
     const facts = await lstat(path).catch(noneIfMissing);
     if (facts?.isSymbolicLink() !== true || isOpenFile(path)) {
-      // A file with several hard links is written to, so that all its names have the new content.
+      // A file with several hard links is written in place, so that all its names get the new content.
       const isReplaced = !isOpenFile(path) && (facts === undefined || (facts.isFile() && facts.nlink === 1));
       return { path, facts, isReplaced };
     }
@@ -168,7 +172,7 @@ function noneIfMissing(error: NodeJS.ErrnoException): undefined {
 async function tried(place: Place): Promise<Place> {
   const { path, facts, isReplaced } = place;
   if (facts?.isDirectory() === true) throw new Error('it is a directory');
-  // Opening and closing a pipe would signal the end of the data to its reader.
+  // A pipe is only checked for access, because opening and closing it would signal the end of the data to its reader.
   if (!isReplaced) return (await access(path, constants.W_OK), place);
   if (facts !== undefined) await access(path, constants.W_OK);
   const aside = asideOf(path);

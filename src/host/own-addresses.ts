@@ -2,7 +2,7 @@
 import { createServer } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 
-/** The errno when nothing can listen there; undefined when the port is free. */
+/** Tries to listen on an address. Returns the errno if that fails, or undefined if the port is free. */
 export function troubleAt(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -12,8 +12,8 @@ export function troubleAt(host: string, port: number): Promise<string | undefine
 }
 
 /**
- * Checked before a node asks to join: a node that cannot listen would be a member that never answers. Faults: CLI_ADDRESS,
- * CLI_PORT_TAKEN, CLI_PORT_FORBIDDEN.
+ * Checks the node's addresses before it asks to join, because a node that cannot listen would become a member that
+ * never responds. Faults: CLI_ADDRESS, CLI_PORT_TAKEN, CLI_PORT_FORBIDDEN.
  */
 export async function requireOwnAddresses(
   places: readonly { host: string; port: number; use: string; flag: string }[],

@@ -1,4 +1,7 @@
-/** Keeps the node's problems in a file of its data directory, where they can be read when the node or the cluster does not answer. */
+/**
+ * Keeps the node's problems in a file in its data directory, where they can be read even when the node or the cluster
+ * does not respond.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { problemsFrom } from '#src/api/node-problems.ts';
@@ -14,7 +17,7 @@ const CHECK_MS = 2000;
 /** The file is padded to this size, so that a full disk can still record that it is full. */
 const RESERVED_BYTES = 8192;
 
-/** Call it once the node holds the lock of the directory. The file is updated until the process ends. */
+/** Keeps the file updated until the process exits. Call this once the node holds the lock of the directory. */
 export function keepProblemsFile(data: string, log: Log): void {
   const path = join(data, PROBLEMS_FILE);
   let written = '';
@@ -31,7 +34,7 @@ export function keepProblemsFile(data: string, log: Log): void {
       const text = `${JSON.stringify({ problems: log.problems.list() }, null, 2).padEnd(RESERVED_BYTES - 1)}\n`;
       if (text === written) return;
       await writeClusterFile(path, text).catch(async (error: unknown) => {
-        await overwrite(path, text).catch(() => undefined); // The first error says more.
+        await overwrite(path, text).catch(() => undefined); // The first error is the more informative one.
         throw error;
       });
       written = text;
@@ -39,7 +42,7 @@ export function keepProblemsFile(data: string, log: Log): void {
   }).start(0);
 }
 
-/** Uses the blocks that the file has. */
+/** Overwrites the file in place, which needs no new disk blocks. */
 async function overwrite(path: string, text: string): Promise<void> {
   const file = await open(path, 'r+');
   try {
@@ -50,13 +53,13 @@ async function overwrite(path: string, text: string): Promise<void> {
   }
 }
 
-/** What the node of this directory wrote last. */
+/** Reads the problems that the node of this directory last wrote. */
 export function readProblemsFile(data: string): Problem[] {
   try {
     return problemsFrom(
       (JSON.parse(readFileSync(join(data, PROBLEMS_FILE), 'utf8')) as { problems?: unknown }).problems,
     );
   } catch {
-    return []; // No node of this release has run there, or this user may not read it.
+    return []; // No node of this release has run there, or this user may not read the file.
   }
 }

@@ -1,11 +1,11 @@
 /**
- * Gives memory back to the system that a process holds without need: what its C library keeps of freed memory, and pages of programs and
- * libraries that were read once, at the start. Such a page comes back from the kernel's cache when it is used again.
+ * Returns unneeded memory to the system: freed memory that the C library still holds, and pages of programs and
+ * libraries that were read once at startup. Such a page is reloaded from the kernel's cache when it is used again.
  */
 import { readFileSync } from 'node:fs';
 import { type ForeignFunction, loadFfi } from '#src/drivers/system/ffi.ts';
 
-/** Linux: the process lets go of the pages, and finds the file's content there at the next use. */
+/** The Linux madvise flag that drops pages; the next access reads them from the file again. */
 const MADV_DONTNEED = 4;
 const FUNCTIONS = {
   malloc_trim: { arguments: ['uint64'], return: 'int32' },
@@ -13,15 +13,15 @@ const FUNCTIONS = {
 };
 
 interface Mapping {
-  /** Address of the first byte. */
+  /** The address of the first byte. */
   start: bigint;
   bytes: bigint;
 }
 
-/** Undefined until the first call, and false where the system or its C library has no such functions. */
+/** The libc functions; undefined until the first call, and false if the system or its C library lacks them. */
 let libc: Record<string, ForeignFunction> | false | undefined;
 
-/** Does nothing where that is not possible. */
+/** Returns unneeded memory to the system, or does nothing where that is not possible. */
 export function giveBackMemory(): void {
   if (libc === false) return;
   try {
@@ -35,14 +35,15 @@ export function giveBackMemory(): void {
 }
 
 /**
- * Finds the mapped files of which this process has changed no page, in the text of `/proc/PID/smaps`. A changed page is in no file, so it
- * would be lost: it counts as anonymous, or is swapped out. Patterns would keep the text in memory until their next use.
+ * Finds the file mappings in which this process has modified no page, from the text of `/proc/PID/smaps`. A modified
+ * page is in no file and would be lost; it shows up as anonymous or swapped. No regular expressions are used, because
+ * they would keep the text in memory until their next use.
  */
 export function unchangedFiles(smaps: string): Mapping[] {
   const found: Mapping[] = [];
   let isFile = false;
   for (const line of smaps.split('\n')) {
-    // ADDRESSES RIGHTS OFFSET DEVICE INODE PATH, or a figure such as 'Rss: 4 kB'.
+    // A line is either ADDRESSES PERMISSIONS OFFSET DEVICE INODE PATH, or a figure such as 'Rss: 4 kB'.
     const [first = '', second = '', , , inode] = line.split(' ', 5);
     if (!first.endsWith(':')) {
       const [start, end] = first.split('-').map((address) => BigInt(`0x${address || 0}`));

@@ -5,7 +5,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { importUserModule, withModuleFormat } from '#src/drivers/user-modules.ts';
 import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
-/** Reloads the module each time. Faults: LAB_RULES. */
+/** Loads and validates Raft rules, reloading the module each time. Faults: LAB_RULES. */
 export async function rulesFrom(path: string | undefined): Promise<Partial<RaftRules> | undefined> {
   if (path === undefined) return undefined;
   const refuse = (why: string): never => {
@@ -21,12 +21,12 @@ export async function rulesFrom(path: string | undefined): Promise<Partial<RaftR
   return rules as Partial<RaftRules>;
 }
 
-/** How often this process has read modules. */
+/** How many times this process has loaded a module. */
 let readings = 0;
 
 /**
- * The default export of a module, or the one that is named as in `policies.ts#bestFit`, without any state from an earlier run. Node never frees a module, so many runs need several
- * processes. Faults: LAB_RULES.
+ * Loads the default export of a module, or a named one as in `policies.ts#bestFit`, without any state from an earlier
+ * run. Node never frees a module, so many runs need several processes. Faults: LAB_RULES.
  */
 export async function exportOf(path: string | undefined): Promise<unknown> {
   if (path === undefined) return undefined;
@@ -48,8 +48,8 @@ export async function exportOf(path: string | undefined): Promise<unknown> {
 }
 
 /**
- * Adds the mark also to the files that a marked module imports. Packages and the program itself keep no state of a run and get no
- * mark.
+ * A resolve hook that adds the same cache-busting query to the files that a marked module imports. Packages and
+ * Kontiki's own files keep no state of a run, and are not marked.
  */
 function marking(mark: string): ResolveHookSync {
   const program = new URL('../', import.meta.url).href;

@@ -1,6 +1,6 @@
 /**
- * The life of a node's process: SIGTERM and SIGINT stop it cleanly (containers keep running); a fault that makes it unsafe to
- * continue ends the process with exit code 1 and one clear line.
+ * The lifecycle of a node's process. SIGTERM and SIGINT stop it cleanly, and its containers keep running. A fault that
+ * makes it unsafe to continue exits the process with code 1 and one clear log line.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -11,15 +11,18 @@ import { createClock } from '#src/drivers/clock.ts';
 import { END_PODS_MS, endingOf } from '#src/node/shutdown-steps.ts';
 import { giveWay } from './low-priority.ts';
 
-/** From the signal to the end, whatever hangs: well before `kontiki down` (STOP_GRACE_MS), or a supervisor, kills this process. */
+/**
+ * The deadline from the signal to the exit, even if something hangs. It is well before `kontiki down` (STOP_GRACE_MS)
+ * or a supervisor kills this process.
+ */
 const STOP_DEADLINE_MS = 15_000;
-/** A transfer of leadership, and the first entry of the new leader. */
+/** The time allowed for a leadership transfer, including the new leader's first entry. */
 const HAND_OVER_MS = 4000;
-/** Some MB, written once for each release. */
+/** The time allowed for saving the code cache, which is a few MB and is written once per release. */
 const KEEP_CODE_MS = 5000;
 /**
- * Containers of any user read files that the node writes, so the umask of whoever started it must not count. The companion
- * processes inherit this one. Private files name their own mode.
+ * A fixed umask, because containers of any user read files that the node writes, so the caller's umask must not apply.
+ * Helper processes inherit it. Private files set their own mode.
  */
 const UMASK = 0o022;
 const CONFIG_EXIT_CODE = 2;
@@ -30,17 +33,17 @@ export interface Running {
   node: { start(): Promise<void>; stop(options: { isGoingDown: boolean }): Promise<void> };
   /** Called when the node has started. */
   started: () => Promise<void>;
-  /** The first thing to do after the signal. */
+  /** Called first when a stop signal arrives. */
   beginStop?: () => Promise<void>;
   /** Called when the node has stopped. */
   stopped?: () => Promise<void>;
-  /** Called with an uncaught exception. Returns true if it stopped only one part, and the others may continue. */
+  /** Called with an uncaught exception. Returns true if it stopped only one component, and the others may continue. */
   isSpared?: (error: unknown) => boolean;
 }
 
 /**
- * Runs the node until it has ended. Its open sockets and files would keep the process alive, so the process is ended here. `make`
- * gets what the node calls when it cannot continue.
+ * Runs the node until it has stopped, and then exits the process, which its open sockets and files would otherwise keep
+ * alive. `make` receives the callback that the node calls when it cannot continue.
  */
 export async function runToEnd(
   log: Log,
@@ -62,7 +65,7 @@ export async function runToEnd(
     log.error(`internal error, the node stops: ${error.stack ?? error.message}`);
     process.exit(MISTAKE_EXIT_CODE);
   });
-  // Not awaited: a node that waits until it may join has to end on a signal, too.
+  // The start is not awaited, because a node that is waiting to join must also stop on a signal.
   running.node.start().then(started, (error: unknown) => {
     log.error(
       `this node cannot start: ${messageOf(error)}${adviceFor(error)}`,
@@ -73,7 +76,8 @@ export async function runToEnd(
   process.exit(await finished.promise);
 
   async function started(): Promise<void> {
-    // Node saves what it has compiled at an orderly end. After a kill the next start would strip the types again, for 70 ms.
+    // Node saves its compile cache only at an orderly exit. After a kill, the next start would spend 70 ms stripping
+    // the types again.
     flushCompileCache();
     await running.started();
   }
@@ -82,7 +86,8 @@ export async function runToEnd(
 function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exitCode: number) => void): void {
   let isStopping = false;
   const stop = async (signal: string): Promise<void> => {
-    // npm passes on what the terminal has sent already: the second signal would end this node before another one leads.
+    // A second signal is ignored. npm forwards the signal that the terminal has already sent, which would stop this
+    // node before another one leads.
     if (isStopping) return;
     isStopping = true;
     const beganMs = performance.now();
@@ -94,10 +99,11 @@ function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exit
     };
     let deadline = setTimeout(giveUp, STOP_DEADLINE_MS);
     try {
-      // Before the question to systemd, which takes longer than an election.
+      // Leadership is handed over before systemd is queried, because that query takes longer than an election.
       await step('hand leadership over', async () => await beginStop?.(), HAND_OVER_MS);
       const isDown = await isGoingDown();
-      // When the machine goes down, others wait for the end of the Pods.
+      // The priority is not lowered when the machine is shutting down, because others are then waiting for the Pods to
+      // terminate.
       if (!isDown) giveWay();
       log.info(`stopping on ${signal}${isDown ? ', with all Pods: this machine is going down' : ''}`);
       if (isDown) {
@@ -121,22 +127,25 @@ function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exit
   process.on('SIGINT', () => void stop('SIGINT'));
 }
 
-/** After a start of the machine the network may come late, and an address may have been given to another machine. */
+/**
+ * Advice for a listen error. After a reboot the network may come up late, or the address may have been given to another
+ * machine.
+ */
 const adviceFor = (error: unknown): string =>
   isFault(error, 'NETWORK_LISTEN') && error.message.includes('EADDRNOTAVAIL')
     ? "; this machine does not have that address now: 'ip address' shows those it has"
     : '';
 
 const ANSWER_MS = 2000;
-/** This directory exists while systemd runs the machine: sd_booted(3). */
+/** The directory that exists if systemd runs the machine (sd_booted(3)). */
 const SYSTEMD = '/run/systemd/system';
 
 /**
- * Finds out whether the whole machine is shutting down or only this program.
- * Without systemd the answer is false, and containers keep running, as after every stop of a node.
+ * Finds out whether the whole machine is shutting down, or only this program. Without systemd the result is false, and
+ * containers keep running, as after any stop of a node.
  */
 async function isGoingDown(): Promise<boolean> {
-  // Starting a program is expensive here, because it copies the page tables of this large process.
+  // The directory is checked first, because spawning a program copies the page tables of this large process.
   if (!existsSync(SYSTEMD)) return false;
   return await new Promise((resolve) => {
     execFile('systemctl', ['is-system-running'], { timeout: ANSWER_MS }, (_error, stdout) =>

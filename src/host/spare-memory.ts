@@ -1,6 +1,7 @@
 /**
- * Gives back the memory that a process needed for moments. V8 collects garbage by itself only when more objects are made, and an idle
- * node makes few: it would keep for days what it needed for the seconds of its start.
+ * Triggers garbage collection in an idle process, to return memory that it needed only briefly. V8 collects by itself
+ * only when more objects are allocated, and an idle node allocates few, so it would keep the memory from its startup
+ * for days.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -8,27 +9,41 @@ import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import { giveBackMemory } from './release-memory.ts';
 
-/** A start leaves about 20 MB of garbage. It is collected as soon as the process has been idle for this long. */
+/** Startup leaves about 20 MB of garbage, which is collected as soon as the process has been idle for this long. */
 const FIRST_CHECK_MS = 2500;
-/** Long enough for the first lists and for Pods that were adopted. Then all is collected once more. */
+/**
+ * The time after startup for one more full collection. It is long enough for the initial lists and for adopting Pods.
+ */
 const SETTLED_MS = 60_000;
-/** Young objects fill memory that V8 keeps for the next ones. Collected this often, they fill little; it takes about 2 ms. */
+/**
+ * The interval between young-generation collections, which take about 2 ms. V8 keeps the memory that young objects have
+ * filled, and at this interval they fill little.
+ */
 const CHECK_MS = 10_000;
-/** The time between two collections of all objects. */
+/** The interval between full collections. */
 const ALL_MS = 10 * 60_000;
-/** The same in a small process that was busy. */
+/** The interval between full collections in a small process that has been busy. */
 const AFTER_WORK_MS = 60_000;
-/** The part of a core that an idle process uses at most. V8 collects the garbage of a busy one often enough by itself. */
+/**
+ * The fraction of a core below which a process counts as idle. V8 collects a busy process's garbage often enough by
+ * itself.
+ */
 const IDLE_USE_MAX = 0.1;
-/** The process pauses during a full collection, for about 70 ms with a heap of half this size. */
+/**
+ * The largest heap that gets a forced full collection. The process pauses during one, for about 70 ms with a heap of
+ * half this size.
+ */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024;
-/** With a heap of this size it takes a moment, so that work that was much is followed by a collection soon. */
+/** A full collection of a heap up to this size is quick, so one follows soon after a busy period. */
 const SMALL_HEAP_BYTES = 24 * 1024 * 1024;
 
 type Collection = 'all' | 'young' | 'none';
 type Collect = (options: { type: 'major' | 'minor'; flavor: 'last-resort' | 'regular' }) => void;
 
-/** What is collected now; `use` is the part of a core that the process used of late. `hasWorked`: it was busy since all was collected. */
+/**
+ * Chooses the collection to run now. `use` is the fraction of a core that the process used recently, and `hasWorked` is
+ * true if it was busy since the last full collection.
+ */
 export function collectionFor(now: {
   sinceAllMs: number;
   use: number;
@@ -41,7 +56,7 @@ export function collectionFor(now: {
   return now.sinceAllMs >= pauseMs && now.heapBytes <= HEAP_BYTES_MAX && now.mayStandStill ? 'all' : 'young';
 }
 
-/** Looks after the memory until the process ends. */
+/** Collects garbage while the process is idle, until it exits. */
 export function spareMemory(mayStandStill: () => boolean = () => true): void {
   let allMs = -Infinity;
   let lookedMs = performance.now();

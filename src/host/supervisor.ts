@@ -1,27 +1,30 @@
 /**
- * Nodes that run as a systemd unit. systemd would restart such a node after a plain signal, so it is stopped through its unit.
- * Lines for the journal get a priority.
+ * Support for nodes that run as a systemd unit. systemd would restart such a node after a plain signal, so it is
+ * stopped through its unit. Log lines for the journal get a priority.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, fstatSync, readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
 
-/** systemd kills a unit that has not ended after 90 s, unless it is configured otherwise. */
+/** The timeout for stopping a unit. By default systemd kills a unit that has not exited after 90 s. */
 const STOP_MS = 120_000;
 const ASK_MS = 5000;
 
-/** The unit of an installed node sets this variable (src/node/founding.ts). Earlier releases would refuse a flag. */
+/**
+ * The environment variable that the unit of an installed node sets (src/node/founding.ts). It is not a flag, because
+ * earlier releases would reject that.
+ */
 export const INSTALLED_VARIABLE = 'KONTIKI_INSTALLED';
 
 export const isInstalledNode = (): boolean => process.env[INSTALLED_VARIABLE] === '1';
 
-/** This directory exists while systemd runs the machine: sd_booted(3). */
+/** Whether systemd runs the machine, detected as in sd_booted(3). */
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system');
 
 export interface Unit {
-  /** `kontiki.service` */
+  /** The unit's name, such as `kontiki.service`. */
   name: string;
-  /** The unit belongs to the service manager of a user, not of the machine. */
+  /** True if the unit belongs to a user's service manager, not the system's. */
   isOfUser: boolean;
 }
 
@@ -34,14 +37,16 @@ export function unitIn(cgroups: string): Unit | undefined {
   return { name, isOfUser: own.some((part) => part.startsWith('user@')) };
 }
 
-/** The pid of `kontiki.js`, which stays the parent of the node when the machine has an older version of Node. */
+/**
+ * The pid of the launcher `kontiki.js`, which remains the node's parent if the machine has an older version of Node.
+ */
 function launcherOf(pid: number): number | undefined {
   const parent = Number(/^PPid:\s+(\d+)$/m.exec(procFile(pid, 'status'))?.[1]);
   const [, script = ''] = procFile(parent, 'cmdline').split('\0');
   return /\/kontiki(\.js)?$/.test(script) ? parent : undefined;
 }
 
-/** Empty when the process has ended or this is not Linux. */
+/** Reads a /proc file of a process; empty if the process has exited or this is not Linux. */
 function procFile(pid: number, name: string): string {
   try {
     return readFileSync(`/proc/${pid}/${name}`, 'utf8');
@@ -51,8 +56,8 @@ function procFile(pid: number, name: string): string {
 }
 
 /**
- * The unit whose main process this is. A node that a shell inside another service has started has none: that service must not be
- * stopped.
+ * The unit whose main process this is. A node started by a shell inside another service has none, because that service
+ * must not be stopped.
  */
 export async function unitOf(pid: number): Promise<Unit | undefined> {
   const unit = unitIn(procFile(pid, 'cgroup'));
@@ -61,10 +66,10 @@ export async function unitOf(pid: number): Promise<Unit | undefined> {
   return [pid, launcherOf(pid)].includes(Number(stdout)) ? unit : undefined;
 }
 
-/** Faults: CLI_FORBIDDEN. */
+/** Restarts a unit. Faults: CLI_FORBIDDEN. */
 export const restartUnit = async (unit: Unit): Promise<void> => await orderUnit(unit, 'restart');
 
-/** Faults: CLI_FORBIDDEN. */
+/** Runs a systemctl command on a unit. Faults: CLI_FORBIDDEN. */
 export async function orderUnit(unit: Unit, verb: 'start' | 'stop' | 'restart' | 'enable' | 'disable'): Promise<void> {
   const { why } = await systemctl(unit, STOP_MS, '--no-ask-password', verb);
   if (why === undefined) return;
@@ -72,22 +77,22 @@ export async function orderUnit(unit: Unit, verb: 'start' | 'stop' | 'restart' |
   throw new Fault('CLI_FORBIDDEN', `systemd manages this node, and '${command}' failed: ${why}`, 'never');
 }
 
-/** Makes systemd read the machine's unit files again. Faults: CLI_FORBIDDEN. */
+/** Makes systemd reload the machine's unit files. Faults: CLI_FORBIDDEN. */
 export async function reloadUnits(): Promise<void> {
   const { why } = await call('systemctl', ['--no-ask-password', 'daemon-reload'], STOP_MS);
   if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl daemon-reload' failed: ${why}`, 'never');
 }
 
 export interface UnitState {
-  /** 0: it has no process at the moment. */
+  /** The pid of the unit's main process; 0 if it has none at the moment. */
   pid: number;
-  /** It runs, or systemd is about to restart it. */
+  /** True if the unit is running, or systemd is about to restart it. */
   isActive: boolean;
-  /** It starts at boot. */
+  /** True if the unit starts at boot. */
   isEnabled: boolean;
 }
 
-/** Faults: CLI_FORBIDDEN. */
+/** Reads the state of a unit. Faults: CLI_FORBIDDEN. */
 export async function stateOf(unit: Unit): Promise<UnitState> {
   const { stdout, why } = await systemctl(unit, STOP_MS, 'show', '--property=MainPID,ActiveState,UnitFileState');
   if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl show ${unit.name}' failed: ${why}`, 'never');
@@ -98,9 +103,9 @@ export async function stateOf(unit: Unit): Promise<UnitState> {
   };
 }
 
-/** What the unit's own processes have logged last; empty if the journal cannot be read. */
+/** The last lines that the unit's own processes have logged; empty if the journal cannot be read. */
 export async function lastLinesOf({ name, isOfUser }: Unit, count: number): Promise<string> {
-  // The last words of a process may still be on their way.
+  // The journal is synced first, because a process's last output may not have arrived yet.
   await call('journalctl', ['--sync'], ASK_MS);
   const match = `_SYSTEMD_${isOfUser ? 'USER_' : ''}UNIT=${name}`;
   const args = [match, `--lines=${count}`, '--output=cat', '--no-pager', '--quiet'];
@@ -109,7 +114,7 @@ export async function lastLinesOf({ name, isOfUser }: Unit, count: number): Prom
 
 interface Outcome {
   stdout: string;
-  /** Why the program failed. */
+  /** The reason why the program failed. */
   why?: string;
 }
 
@@ -124,7 +129,7 @@ async function call(program: string, args: string[], timeout: number): Promise<O
   });
 }
 
-/** As sd-daemon(3) has them. */
+/** The journal's priority numbers, as in sd-daemon(3). */
 const PRIORITIES: Readonly<Record<string, number>> = { DEBUG: 7, INFO: 6, WARN: 4, ERROR: 3 };
 
 /** Adds the journal's priority to a line of the log, for `journalctl -p warning`. */
@@ -134,8 +139,8 @@ export function journalLine(line: string): string {
 }
 
 /**
- * Returns true if the error output is the journal. The variable alone is not enough, because every child of a service inherits
- * it.
+ * Returns true if stderr is connected to the journal. The variable alone is not enough, because every child of a
+ * service inherits it.
  */
 export function isToJournal(): boolean {
   const stream = process.env['JOURNAL_STREAM'];
@@ -144,6 +149,6 @@ export function isToJournal(): boolean {
     const { dev, ino } = fstatSync(2);
     return stream === `${dev}:${ino}`;
   } catch {
-    return false; // The error output is closed.
+    return false; // stderr is closed.
   }
 }

@@ -1,4 +1,4 @@
-/** Reads files that users write or edit. Every command and the node use it, so that all accept the same forms. */
+/** Reads files that users write or edit. Every command and the node use it, so that all accept the same formats. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isPair, isScalar, visit } from 'yaml';
@@ -7,10 +7,10 @@ import { readDocuments } from '#src/base/kubernetes-yaml.ts';
 import { ambiguityOf, decodeText, readingsOf } from '#src/base/text.ts';
 import { parseOneDocument, type YamlDocument } from '#src/base/yaml-document.ts';
 
-/** @throws Errors of the file system, and EncodingError. */
+/** Reads and decodes a text file. @throws File system errors, and EncodingError. */
 export const readTextFile = (path: string): string => decodeText(readFileSync(path));
 
-/** @throws Error with the line of the first mistake, and those of `readTextFile`. */
+/** Reads a YAML file. @throws Error with the line of the first syntax error, and those of `readTextFile`. */
 export function readYamlFile(path: string): YamlDocument {
   const parsed = parseOneDocument(readTextFile(path));
   const [first] = parsed.errors;
@@ -18,28 +18,30 @@ export function readYamlFile(path: string): YamlDocument {
   return parsed;
 }
 
-/** A file with one Kubernetes object, read as kubectl reads it. @throws As `readYamlFile`. */
+/** Reads a file with one Kubernetes object, in the same way as kubectl. @throws The same as `readYamlFile`. */
 export function readManifestFile(path: string): unknown {
-  // Its messages name the line and the fix.
+  // The file is parsed once for its error messages, which name the line and the fix.
   readYamlFile(path);
   return structuredClone(
     readDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null,
   );
 }
 
-/** The manifest files in a folder, in the order of their names; undefined if the path is no folder. @throws Errors of the file system. */
+/**
+ * The manifest files in a folder, sorted by name; undefined if the path is not a folder. @throws File system errors.
+ */
 export function manifestFilesIn(path: string): string[] | undefined {
   if (!statSync(path).isDirectory()) return undefined;
   const names = readdirSync(path).filter((name) => /\.(ya?ml|json)$/.test(name));
   return names.toSorted().map((name) => join(path, name));
 }
 
-/** A file of settings, with its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */
+/** Reads a settings file, including its comments. `what` names the file in messages. Faults: CONFIG_INVALID. */
 export function readSettingsDocument(path: string, what = 'the settings file'): YamlDocument {
   try {
     const parsed = readYamlFile(path);
     refuseAmbiguousNumbers(parsed);
-    // An alias without its anchor fails only here.
+    // An alias without its anchor is detected only by this conversion.
     parsed.document.toJS();
     return parsed;
   } catch (error) {
@@ -47,7 +49,7 @@ export function readSettingsDocument(path: string, what = 'the settings file'): 
   }
 }
 
-/** The value of a file of settings. Faults: CONFIG_INVALID. */
+/** Reads the value of a settings file. Faults: CONFIG_INVALID. */
 export const readSettings = (path: string, what?: string): unknown => readSettingsDocument(path, what).document.toJS();
 
 function refuseAmbiguousNumbers({ document, lines }: YamlDocument): void {

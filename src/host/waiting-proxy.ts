@@ -13,7 +13,7 @@ import { signalUnlessGone, startTimeOf } from '#src/drivers/system/process-ident
 import { isThere, writeClusterFile } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
-/** A node needs longer from its lock to its ports. */
+/** How often the proxy checks the lock. A node needs longer than this from taking its lock to opening its ports. */
 const LOOK_MS = 100;
 /** The node's Pods are about to be removed, so requests that are under way get only this long. An idle proxy exits at once. */
 const EXIT_MS = 10_000;
@@ -23,11 +23,14 @@ const EXIT_POLL_MS = 10;
 /** To be called before the node locks its data directory. */
 export async function announceSuccessor(data: string): Promise<void> {
   if (!isThere(join(data, PROXY_FOLDER, HANDOVER_SOCKET))) return;
-  // Without the file the proxy ends, and the ports are opened anew.
+  // If the file cannot be written, the proxy exits and the ports are reopened.
   await writeClusterFile(join(data, PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
 }
 
-/** Resolves when a waiting proxy has exited, or at once if there is none. Until then it may write its access log into the directory. */
+/**
+ * Stops a waiting proxy. Resolves when it has exited, or at once if there is none. Until then it may write its access
+ * log into the directory.
+ */
 export async function dismissProxy(data: string): Promise<void> {
   const pid = await dismissOffer(resolve(data, PROXY_FOLDER, HANDOVER_SOCKET));
   const started = pid === undefined ? undefined : startTimeOf(pid);
@@ -44,11 +47,14 @@ export async function dismissProxy(data: string): Promise<void> {
   if (!(await exitsWithin(KILLED_MS))) throw new Error(`the Ingress proxy (pid ${pid}) has not exited after SIGKILL`);
 }
 
-/** Runs in the proxy. Resolves when the data directory is held by neither the proxy's own node nor a successor. */
+/**
+ * Runs in the proxy. Resolves when the data directory is locked by a process that is neither the proxy's own node nor a
+ * successor.
+ */
 export async function untilOtherHolder(handoverPath: string, ownNodePid: number): Promise<void> {
   const folder = dirname(handoverPath);
   for (;;) {
-    // A lock that cannot be read names no holder.
+    // A lock that cannot be read counts as having no holder.
     const holder = await holderPidOf(dirname(folder)).catch(() => undefined);
     const successor = Number(await readFile(join(folder, SUCCESSOR_FILE), 'utf8').catch(() => ''));
     if (holder !== undefined && holder !== ownNodePid && holder !== successor) return;

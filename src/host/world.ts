@@ -1,4 +1,4 @@
-/** The real machine of a node, server or agent: its drivers, and the facts about it that the node gets. */
+/** Assembles the real environment of a server or agent node: its drivers, and the information about its machine. */
 import { readdir } from 'node:fs/promises';
 import { cpus, freemem, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -45,7 +45,7 @@ import { hostRoutes, ipsForEngine, systemFacts } from './machine.ts';
 import { isInstalledNode, isToJournal, journalLine } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
-/** Quick enough for a whole disk, in threads of its own. */
+/** zstd compression, which runs in the thread pool and is fast enough for a whole disk. */
 const COMPRESSION: NonNullable<HostFacts['compression']> = {
   pack: async (bytes) => await promisify(zstdCompress)(bytes),
   unpack: async (bytes, maxOutputLength) => await promisify(zstdDecompress)(bytes, { maxOutputLength }),
@@ -55,23 +55,24 @@ export interface HostOptions {
   /** The node's data directory. */
   data: string;
   config: NodeConfig;
-  /** The IPv4 address at which Pods and Services find this machine. */
+  /** The IPv4 address at which Pods and Services reach this machine. */
   ip: string;
-  /** Empty: the log goes to the error output. */
+  /** The log file; if empty, the log goes to stderr. */
   logFile: string;
-  /** Called when the node has started, and so needs no join token any more. */
+  /** Called when the node has started, and so no longer needs its join token. */
   joined?: (log: Log) => Promise<void>;
-  /** Given when the program runs from its joined files. */
+  /** Saves the code cache; present when the program runs from its bundled files. */
   keepCode?: KeepCode | undefined;
 }
 
-/** The drivers that every node gets, and the facts about its machine. */
+/** Creates the drivers that every node gets, and the information about its machine. */
 export async function worldOf(
   options: HostOptions,
   log: Log,
 ): Promise<Pick<NodeOptions, 'ports' | 'host' | 'replica' | 'rules'>> {
   const { data, config } = options;
-  // Before the node asks to join: one that cannot start would be a member that never answers.
+  // This is checked before the node asks to join, because a node that cannot start would become a member that never
+  // responds.
   requireRoomForPods(config, machineResources());
   const clock = createClock();
   const choice = await createDataplane({ log });
@@ -130,7 +131,7 @@ const machineResources = (): Resources => ({ cpuMillis: cpus().length * 1000, me
 function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<string | undefined>): HostFacts {
   return {
     ...machineResources(),
-    // Without a limit it is 0, or more than the machine has.
+    // Without a limit, `constrainedMemory` is 0 or more than the machine has.
     memoryLimitBytes: process.constrainedMemory() || totalmem(),
     diskBytes: hostDiskBytes(data),
     pid: process.pid,
@@ -153,20 +154,20 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
   };
 }
 
-/** Without a file the log goes to the error output, in the journal's own form when that is the journal. */
+/** The log writer. Without a file the log goes to stderr, in the journal's format if stderr is the journal. */
 export function writerOf(file: string): { write?: (line: string) => void } {
   if (file !== '') return { write: createLogFile(file) };
   return isToJournal() ? { write: (line) => void process.stderr.write(journalLine(line)) } : {};
 }
 
-/** Measures processor time and memory: of the machine, or of this process where several nodes share the machine. */
+/** Measures the CPU time and memory of the machine, or only of this process if several nodes share the machine. */
 const hostUsage: HostUsage = ({ isAlone }) => {
   if (!isAlone) {
     const { user, system } = process.cpuUsage();
     return { cpuMicros: user + system, memoryBytes: process.memoryUsage.rss(), isWhole: false };
   }
   const busyMs = cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys + times.irq, 0);
-  // Free memory includes what the kernel would give back.
+  // Free memory includes what the kernel could reclaim.
   return { cpuMicros: busyMs * 1000, memoryBytes: totalmem() - freemem(), isWhole: true };
 };
 
@@ -177,7 +178,7 @@ async function staticPodFiles(data: string): Promise<PodFile[]> {
     if (error.code === 'ENOENT') return [];
     throw error;
   });
-  // Editors leave files of their own in the directory.
+  // Other files, such as those that editors leave behind, are ignored.
   const wanted = names.filter((name) => /^[^.].*\.(yaml|yml|json)$/.test(name)).toSorted();
   return await Promise.all(
     wanted.map(async (name): Promise<PodFile> => {

@@ -1,25 +1,31 @@
-/** How fast the disk of a node's data is, and what is free on it. */
+/** Checks the speed and the free space of the disk that holds a node's data. */
 import { open, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Finding } from '#src/cluster/findings.ts';
 
-/** Few and small, since the disk may be that of a node at work. */
+/** The number of test syncs. They are few and small, since a running node may be using the disk. */
 const SYNCS = 24;
 const BLOCK_BYTES = 4096;
-/** On a slow disk there are fewer. */
+/** The time limit for all test syncs, so a slow disk gets fewer of them. */
 const SYNCS_MS_MAX = 1500;
 const FILE = '.examination';
 /** The election timeout allows for four of the slowest syncs (src/consensus/replica/consensus/ticker.ts). */
 const SYNCS_IN_ELECTION = 4;
-/** Nobody wants to wait longer for the next leader: such a disk has to be replaced. */
+/**
+ * The longest election timeout that is recommended. Nobody wants to wait longer for a new leader, so a disk that needs
+ * more should be replaced.
+ */
 const ELECTION_MS_MAX = 3000;
 const MB = 1_000_000;
-/** What a log, its reserve and a snapshot of a small cluster need. */
+/** The space that a small cluster needs for its log, its reserve and a snapshot. */
 const NEEDED_BYTES = 100 * MB;
-/** Below it the node evicts Pods (src/kubelet/eviction/evictor.ts): a tenth of the disk, at most 1 GiB. */
+/**
+ * The cap on the eviction threshold. The node evicts Pods (src/kubelet/eviction/evictor.ts) when less than a tenth of
+ * the disk is free, or at most 1 GiB.
+ */
 const SHORT_BYTES_MAX = 1024 ** 3;
 
-/** How long 4 KB take to be on the disk, each time, in ms. Does not hold up the process that asks. */
+/** Measures how long each of several synced 4 KB writes takes, in ms. It does not block the event loop. */
 export async function syncTimesMs(directory: string): Promise<number[]> {
   const path = join(directory, FILE);
   const file = await open(path, 'w', 0o600);
@@ -43,7 +49,7 @@ export function diskSyncFinding(timesMs: readonly number[], electionMs: number):
   const sorted = timesMs.toSorted((a, b) => a - b);
   const [median = 0, slowest = 0] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
   const measured = `a synced write takes ${median.toFixed(1)} ms, the slowest of ${timesMs.length} took ${slowest.toFixed(1)} ms; the election timeout is ${electionMs} ms`;
-  // One slow write may be chance; the cluster adapts to that by itself.
+  // One slow write may be a coincidence, and the cluster adapts to that by itself.
   const isSlow = median * SYNCS_IN_ELECTION * 2 > electionMs || slowest > electionMs;
   if (!isSlow) return { check: 'disk-sync', level: 'ok', measured };
   const wantedMs = roundUp(slowest * SYNCS_IN_ELECTION);
@@ -52,7 +58,7 @@ export function diskSyncFinding(timesMs: readonly number[], electionMs: number):
   return { check: 'disk-sync', level: 'warning', measured, effect: SLOW_DISK.effect, remedy };
 }
 
-/** Also for a disk that does not answer in time. */
+/** The effect and remedy for a slow disk, also used for a disk that does not respond in time. */
 export const SLOW_DISK = {
   effect: 'while this node leads, every write to the cluster waits for this disk; failover is slower',
   remedy: "put the data directory on a faster disk (SSD), and see which program writes to this one ('iotop -o')",
@@ -63,7 +69,7 @@ const roundUp = (ms: number): number => Math.max(300, Math.ceil(ms / 100) * 100)
 interface DiskSpace {
   bytes: number;
   freeBytes: number;
-  /** 0: the file system does not count them. */
+  /** The total number of inodes; 0 if the file system does not count them. */
   inodes: number;
   inodesFree: number;
 }

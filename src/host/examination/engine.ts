@@ -1,9 +1,9 @@
-/** The container engine that a node would use, and what it says about itself. */
+/** Checks the container engine that a node would use, from what the engine reports about itself. */
 import { messageOf } from '#src/base/fault.ts';
 import type { Finding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 
-/** Pods of Kontiki are not on a bridge, so what the engine misses there does not matter. */
+/** Engine warnings about bridges, which are ignored because Kontiki's Pods are not on a bridge. */
 const OF_BRIDGES = /bridge-nf-call/;
 
 interface EngineInfo {
@@ -14,11 +14,11 @@ interface EngineInfo {
 
 type Runtime = NodeConfig['runtime'];
 
-/** Containerd is asked by the node itself when it starts. */
+/** Checks the Docker engine. containerd is not checked here, because the node queries it at startup. */
 export async function engineFinding(runtime: Runtime): Promise<Finding | undefined> {
   if (runtime === 'process' || runtime === 'containerd') return undefined;
   try {
-    // Reading the client takes a while, which only those pay who ask.
+    // The client is imported lazily, because loading it takes a while.
     const { connectEngine } = await import('#src/drivers/docker/engine.ts');
     const { health, calls } = connectEngine();
     return judgeEngine(runtime, await (health ?? calls).info());
@@ -27,7 +27,7 @@ export async function engineFinding(runtime: Runtime): Promise<Finding | undefin
   }
 }
 
-/** `said` is the engine's answer, or the error of a question without one. */
+/** Evaluates the engine's info. `said` is the engine's response, or the error if the request failed. */
 export function judgeEngine(runtime: Runtime, said: unknown): Finding {
   const check = 'container-engine';
   const isForbidden = (said as NodeJS.ErrnoException | null)?.code === 'EACCES';

@@ -1,6 +1,7 @@
 /**
- * Examines this machine for a node: disk, kernel, network, engine, other members. For `kontiki doctor`, which asks running nodes,
- * and before a first start. Each part has a time limit, and does little: nothing here may disturb a node at work.
+ * Checks whether this machine suits a node: disk, kernel, network, engine, and other members. It runs for `kontiki
+ * doctor`, which queries running nodes, and before a first start. Each check has a time limit and does little, because
+ * nothing here may disturb a running node.
  * Read next: network.ts.
  */
 import { readFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ import { linkFinding } from './link.ts';
 import { mtuFinding, networkFinding, reachFinding } from './network.ts';
 
 const PART_MS = 5000;
-/** In a large cluster each node tries the ways to some others only. */
+/** The maximum number of other members that a node tests its connection to. */
 const NEIGHBOURS_MAX = 8;
 /** A repeated request within this time gets the same result. */
 const FRESH_MS = 5000;
@@ -24,7 +25,7 @@ export interface Examined {
   /** The data directory. */
   data: string;
   config: { runtime: NodeConfig['runtime']; tunnel: string; electionMs: number };
-  /** Why Pods have no network of their own here; empty: they have one. */
+  /** The reason why Pods have no network of their own on this machine; empty if they have one. */
   limited: string;
 }
 
@@ -51,7 +52,7 @@ export async function examineMachine(of: Examined, neighbours: readonly Neighbou
   return found.flatMap((finding) => finding ?? []);
 }
 
-/** For a node at work: several questions at a time are one examination. */
+/** Creates the examiner for a running node. Concurrent requests share one examination. */
 export function createExaminer(of: Examined): (neighbours: readonly Neighbour[]) => Promise<Finding[]> {
   let last: { atMs: number; findings: Promise<Finding[]> } | undefined;
   return (neighbours) => {
@@ -75,15 +76,15 @@ function textOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    return undefined; // With version 1 of control groups there is no such file.
+    return undefined; // With cgroup v1 there is no such file.
   }
 }
 
-/** A part that fails or hangs says so, and does not keep the others back. */
+/** Runs one check. A check that fails or hangs is reported as such, and does not block the others. */
 async function part(
   check: string,
   look: () => Finding | undefined | Promise<Finding | undefined>,
-  /** What it means that there is no result in time. */
+  /** The effect and remedy to report if the check times out. */
   ifLate: Pick<Finding, 'effect' | 'remedy'> = {},
 ): Promise<Finding | undefined> {
   const late = Promise.withResolvers<Finding>();

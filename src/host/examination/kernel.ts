@@ -1,17 +1,26 @@
-/** Limits of the kernel that end programs or slow them down. The texts are those of /proc and /sys. Pure. */
+/**
+ * Checks for kernel limits that crash programs or slow them down. The inputs are the contents of files in /proc and
+ * /sys. Pure.
+ */
 import type { Finding } from '#src/cluster/findings.ts';
 import { sizeText } from './disk.ts';
 
-/** A node with some hundred Pods has a link, a log and pipes open for each. */
+/** The minimum open file limit. A node with a few hundred Pods has a link, a log and pipes open for each. */
 const OPEN_FILES_MIN = 8192;
-/** As in many distributions; the kernel's own 128 are used up by some dozen Pods that watch files. */
+/**
+ * The minimum inotify limits, as in many distributions. The kernel's default of 128 instances is used up by a few dozen
+ * Pods that watch files.
+ */
 const INOTIFY_INSTANCES_MIN = 256;
 const INOTIFY_WATCHES_MIN = 65_536;
-/** What an idle program may have on the disk without harm. */
+/** The amount of swap in use that is harmless, since it may belong to idle programs. */
 const SWAPPED_BYTES_MAX = 256 * 1024 * 1024;
 const CONTROLLERS = ['cpu', 'memory', 'pids'];
 
-/** `limits` is /proc/self/limits. Node raises its own limit to the hard one. */
+/**
+ * Checks the open file limit. `limits` is the content of /proc/self/limits. Node raises its own limit to the hard
+ * limit.
+ */
 export function openFilesFinding(limits: string): Finding {
   const [, hard = ''] = /^Max open files\s+\S+\s+(\S+)/m.exec(limits) ?? [];
   const measured = `at most ${hard} open files`;
@@ -39,7 +48,10 @@ export function inotifyFinding({ instances, watches }: { instances: number; watc
   };
 }
 
-/** `swaps` is /proc/swaps, with sizes in KB. Memory that is compressed in RAM (zram) does no harm. */
+/**
+ * Checks swap usage. `swaps` is the content of /proc/swaps, with sizes in KB. Swap that is compressed in RAM (zram) is
+ * harmless.
+ */
 export function swapFinding(swaps: string): Finding {
   const areas = swaps
     .trim()
@@ -62,7 +74,10 @@ export function swapFinding(swaps: string): Finding {
   };
 }
 
-/** `controllers` is /sys/fs/cgroup/cgroup.controllers, undefined with version 1; `old` is /proc/cgroups. */
+/**
+ * Checks the cgroup controllers. `controllers` is /sys/fs/cgroup/cgroup.controllers, undefined with cgroup v1; `old` is
+ * /proc/cgroups.
+ */
 export function cgroupFinding(controllers: string | undefined, old: string): Finding {
   const there =
     controllers?.trim().split(/\s+/) ??
@@ -84,7 +99,10 @@ export function cgroupFinding(controllers: string | undefined, old: string): Fin
   };
 }
 
-/** `missing`: what replicated volumes need and this machine lacks. Without root a machine does without much, and nobody is warned of each. */
+/**
+ * Checks support for replicated volumes. `missing` is what they need and this machine lacks. Without root many features
+ * are unavailable, so that gives no warning.
+ */
 export function volumesFinding(missing: string | undefined, isRoot: boolean): Finding {
   const check = 'replicated-volumes';
   if (missing === undefined) return { check, level: 'ok', measured: 'this machine can host them' };

@@ -1,23 +1,30 @@
-/** How good the link to another machine is: what it loses, and how long the way there and back takes. */
+/** Checks the quality of the link to another machine: its packet loss and round-trip time. */
 import { networkInterfaces } from 'node:os';
 import { type Finding, isPoorLink, type LinkFacts, type Neighbour } from '#src/cluster/findings.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
 
 const PACKETS = 40;
 const INTERVAL_S = 0.025;
-/** One packet may be lost by chance. */
+/** The number of lost packets that is tolerated, since one may be lost by chance. */
 const LOST_MAX = 1;
-/** The election timeout of 300 ms allows for ten round trips of 30 ms; beyond this it is stretched a lot. */
+/**
+ * The longest acceptable round trip. The election timeout of 300 ms allows for ten round trips of 30 ms; beyond this
+ * limit it is stretched a lot.
+ */
 const ROUND_TRIP_MS_MAX = 100;
 
-/** Undefined for a member that shares this machine, and where nothing comes back: its ports are more informative. */
+/**
+ * Checks the link to a member. Undefined for a member on this machine, and if no ping is answered, in which case the
+ * port check is more informative.
+ */
 export async function linkFinding({ name, peer, link = {} }: Neighbour): Promise<Finding | undefined> {
   const ping = findProgram('ping');
   const host = peer.slice(0, peer.lastIndexOf(':'));
   const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
   if (isHere) return undefined;
   const known = knownLink(name, link);
-  // Packets that are lost now and then may all have come through in this second.
+  // A warning from the nodes' own statistics wins, because with occasional loss all packets of a one-second test may
+  // get through.
   if (ping === undefined || known.level === 'warning') return known;
   const args = ['-q', '-n', '-c', String(PACKETS), '-i', String(INTERVAL_S), '-W', '1', host];
   const said = await run(ping, args).catch(() => undefined);
@@ -29,7 +36,7 @@ const LOSS = {
   remedy: `look at the cable, the switch or the radio link; 'ip -s link' counts errors on both machines`,
 };
 
-/** What the nodes know of their link from a ping each second over it. */
+/** Evaluates a link from the nodes' own statistics, which come from one ping per second. */
 export function knownLink(name: string, link: LinkFacts): Finding {
   const check = `link to ${name}`;
   const { answers = 0, late = 0, rttMs = 0 } = link;
@@ -47,7 +54,7 @@ export function knownLink(name: string, link: LinkFacts): Finding {
 
 export const PING = 'apt install iputils-ping';
 
-/** `said` is the summary of ping. */
+/** Evaluates a link from `said`, the summary that ping prints. */
 export function judgeLink(name: string, said: string): Finding | undefined {
   const [, sent, received] = /(\d+) packets transmitted, (\d+)(?: packets)? received/.exec(said) ?? [];
   const [, average] = /= [\d.]+\/([\d.]+)\//.exec(said) ?? [];

@@ -1,4 +1,4 @@
-/** What the network of Pods needs here, and whether this machine reaches the other members. */
+/** Checks the requirements of the Pod network on this machine, and whether the machine reaches the other members. */
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { Finding, Neighbour } from '#src/cluster/findings.ts';
@@ -9,7 +9,10 @@ import { PING } from './link.ts';
 
 export const CONNECT_MS = 1500;
 
-/** `limited` is why Pods have no network of their own, as the data plane says it; empty: they have one. */
+/**
+ * Checks the Pod network. `limited` is the data plane's reason why Pods have no network of their own; empty if they
+ * have one.
+ */
 export function networkFinding(limited: string, tunnel: string, has = findProgram): Finding {
   const check = 'pod-network';
   if (limited !== '')
@@ -39,7 +42,7 @@ export function networkFinding(limited: string, tunnel: string, has = findProgra
   return { check, level: 'ok', measured: 'nftables and network namespaces can be used, conntrack is there' };
 }
 
-/** Connects once to each port, and says nothing there. */
+/** Checks that a member's ports are reachable, by connecting once to each without sending anything. */
 export async function reachFinding({ name, peer, api }: Neighbour): Promise<Finding> {
   const places = [
     { address: peer, use: 'links between nodes' },
@@ -65,7 +68,7 @@ export async function reachFinding({ name, peer, api }: Neighbour): Promise<Find
 
 const REFUSED = 'nothing listens there';
 
-/** For the machine that has the ports. */
+/** The firewall commands that open these ports, to be run on the machine that has them. */
 export function openPorts(addresses: readonly string[]): string {
   const ports = addresses.map((address) => address.slice(address.lastIndexOf(':') + 1));
   const ufw = ports.map((port) => `ufw allow ${port}/tcp`).join(' && ');
@@ -75,7 +78,10 @@ export function openPorts(addresses: readonly string[]): string {
 
 const SILENT = `no answer within ${(2 * CONNECT_MS) / 1000} s, as behind a firewall`;
 
-/** Tries twice: on a link that loses packets one try may stay without an answer. */
+/**
+ * The reason why an address is unreachable, or undefined. It tries twice, because on a lossy link one attempt may get
+ * no response.
+ */
 async function troubleTowards(address: string): Promise<string | undefined> {
   const why = await connectOnce(address);
   return why === SILENT ? await connectOnce(address) : why;
@@ -98,7 +104,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
   });
 }
 
-/** The path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
+/** Checks the path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
 export async function mtuFinding({ name, peer }: Neighbour): Promise<Finding | undefined> {
   const ip = findProgram('ip');
   const path = ip === undefined ? undefined : await createPaths(ip).to(peer.slice(0, peer.lastIndexOf(':')));
@@ -107,7 +113,7 @@ export async function mtuFinding({ name, peer }: Neighbour): Promise<Finding | u
   return packetFinding(name, { ...path, own, isMeasured: findProgram('ping') !== undefined });
 }
 
-/** `own` is the MTU of the device, `mtu` what passes. */
+/** Evaluates a path MTU. `own` is the MTU of the device, and `mtu` the largest size that gets through. */
 export function packetFinding(
   name: string,
   { device, mtu, own, isMeasured }: { device: string; mtu: number; own: number; isMeasured: boolean },
