@@ -1,6 +1,6 @@
 /**
- * What `import … from 'kontiki'` gives; its types are in index.d.cts. It is CommonJS without types, since it runs in the user's
- * Node, from version 18 on, and in test runners that cannot load ES modules.
+ * The entry point for `import … from 'kontiki'`; its types are in index.d.cts. It is CommonJS without types, since it
+ * runs in the user's Node, from version 18 on, and in test runners that cannot load ES modules.
  */
 const { join } = require('node:path');
 const { launchCluster } = require('./cli/run/launch.cjs');

@@ -1,7 +1,8 @@
 #!/usr/bin/env node
 /**
- * What npm installs as the command `kontiki`. Any Node from version 18 on can start it; it then continues with the Node that the
- * package contains. In a checkout it runs the sources, in an installed package the modules that .build/package.mjs has made of them.
+ * The launcher that npm installs as the command `kontiki`. Any Node from version 18 on can start it; it then continues
+ * with the Node that the package contains. In a checkout it runs the sources, and in an installed package the modules
+ * that .build/package.mjs has built from them.
  */
 import module, { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -16,10 +17,11 @@ const NODES = {
 };
 
 const require = createRequire(import.meta.url);
-// An import would load all that it exports lazily, too.
+// `require` is used because an import would also load all of the module's lazy exports.
 const { existsSync } = require('node:fs');
 const root = fileURLToPath(new URL('../', import.meta.url));
-// In a checkout, in the copy of this file in dist/, and in an installed package.
+// The main module, whose location differs in a checkout, in the copy of this file in dist/, and in an installed
+// package.
 const main =
   ['src/main.ts', 'src/main.js'].map((path) => join(root, path)).find(existsSync) ?? join(root, 'dist/src/main.js');
 
@@ -31,9 +33,9 @@ function ownNode() {
 }
 
 /**
- * A Debian without a compiler lacks libatomic, which Node needs. The package contains the functions that Node uses
- * (.build/atomic.c). They are used only where the system has no libatomic, because the programs that a node starts inherit the
- * setting.
+ * The environment for the bundled Node. A Debian without a compiler lacks libatomic, which Node needs, so the package
+ * contains the functions that Node uses (.build/atomic.c). They are used only if the system has no libatomic, because
+ * the programs that a node starts inherit the setting.
  */
 function environmentFor(node) {
   const { spawnSync } = require('node:child_process');
@@ -51,13 +53,16 @@ function environmentFor(node) {
   process.exit(1);
 }
 
-/** Node 20 has no execve, so this process stays the parent: it passes on signals and ends with the same exit code. */
+/**
+ * Runs the bundled Node. Node 20 has no execve, so this process stays the parent: it forwards signals and exits with
+ * the same code.
+ */
 function hand(node, args) {
   const { spawn } = require('node:child_process');
   const env = { ...environmentFor(node), KONTIKI_LAUNCHER_PID: String(process.pid) };
   const child = spawn(node, args, { stdio: 'inherit', env });
   for (const signal of ['SIGTERM', 'SIGHUP']) process.on(signal, () => child.kill(signal));
-  // A terminal sends SIGINT to both processes.
+  // SIGINT is not forwarded, because a terminal sends it to both processes.
   process.on('SIGINT', () => undefined);
   child.on('error', (error) => {
     console.error(`kontiki: ${node} cannot be started: ${error.message}`);
@@ -70,11 +75,11 @@ function hand(node, args) {
   });
 }
 
-/** The parent in `hand` cannot pass on SIGKILL, so this process watches it. */
+/** Exits when the launcher dies. The parent in `hand` cannot forward SIGKILL, so this process watches it. */
 function endWithLauncher() {
   const launcher = process.env.KONTIKI_LAUNCHER_PID;
   if (launcher === undefined) return;
-  // Nodes and other detached processes must outlive their parent.
+  // The variable is removed, because nodes and other detached processes must outlive their parent.
   delete process.env.KONTIKI_LAUNCHER_PID;
   setInterval(() => {
     if (process.ppid !== Number(launcher)) process.kill(process.pid, 'SIGKILL');
@@ -84,7 +89,8 @@ function endWithLauncher() {
 if (Number(process.versions.node.split('.')[0]) >= MAJOR_MIN) {
   endWithLauncher();
   process.argv[1] = main;
-  // Before the first module with types: to remove these takes longer than all else of a short command.
+  // The cache is enabled before the first TypeScript module loads, because stripping types takes longer than all the
+  // rest of a short command.
   module.enableCompileCache();
   await import(main);
 } else {
@@ -95,6 +101,7 @@ if (Number(process.versions.node.split('.')[0]) >= MAJOR_MIN) {
     );
     process.exit(1);
   }
-  // This file again, not `main`: its types would be removed before the cache of compiled modules is there, 100 ms each time.
+  // This file is run again instead of `main`, whose types would otherwise be stripped before the compile cache is
+  // enabled, costing 100 ms each time.
   hand(node, [fileURLToPath(import.meta.url), ...process.argv.slice(2)]);
 }

@@ -6,13 +6,15 @@ import { createRequire, enableCompileCache } from 'node:module';
 import type { main as Main } from './cli/cli.ts';
 import type { KeepCode } from './host/compiled.ts';
 
-// V8 takes compiled code only under the flags with which it was made, also the code that Node brings for its own modules. This flag has had its
-// effect when the process began, and is no part of any code: without it a node's start compiles a hundred modules of Node less.
+// V8 accepts cached compiled code only under the flags with which it was compiled, including the cache that Node ships
+// for its own modules. This flag has already had its effect at process start and does not affect generated code, so it
+// is reset. That saves compiling about a hundred Node modules when a node starts.
 const SPENT = '--initial-old-space-size';
 if (process.execArgv.some((flag) => flag.startsWith(SPENT)))
   process.getBuiltinModule('node:v8').setFlagsFromString(`${SPENT}=0`);
 
-// Modules that are loaded after this come from the cache, without their types: so no other is named at the top.
+// Modules loaded after this call come from the compile cache with their types already stripped, so no other module is
+// imported statically above.
 enableCompileCache();
 const { commandFor, joinedFolder, OF_NODE, quickFile, TEST_CLUSTER, WHOLE } = await import('./cli/joined.ts');
 const args = commandFor(process.argv.slice(2));
@@ -21,7 +23,7 @@ process.exitCode = await main(args, keepCode);
 
 export interface Program {
   main: typeof Main;
-  /** Saves the compiled code, for a node that has led or a throw-away cluster. */
+  /** Saves the compiled code to a cache. It is used for a node that has been leader, and for a throw-away cluster. */
   keepCode?: KeepCode;
 }
 
@@ -29,9 +31,10 @@ async function loadProgram(command = ''): Promise<Program> {
   const quick = quickFile(command);
   if (quick !== undefined && command === TEST_CLUSTER) return await loadCompiled(quick);
   if (quick !== undefined) return createRequire(import.meta.url)(quick) as Program;
-  // No node needs these commands, so .build/join.ts leaves them out, and they run from the sources.
+  // No node needs these commands, so .build/join.ts leaves them out of the bundle and they run from the sources.
   const isApart = ['sim', 'lab'].includes(command);
-  // These would throw errors that the joined part does not recognize: each copy of the program has classes of its own.
+  // These helper processes run from the same bundle as the node that started them. Each copy of the program has its own
+  // classes, so errors from another copy would not be recognized.
   const companions = ['ingress', 'telemetry', 'agent', 'api-worker', 'controller-process'];
   const given = companions.includes(command) ? process.env[OF_NODE] : undefined;
   const folder = isApart ? undefined : (given ?? joinedFolder());
@@ -46,7 +49,7 @@ async function loadProgram(command = ''): Promise<Program> {
 }
 
 async function loadCompiled(file: string): Promise<Program> {
-  // Few commands need it, and the parts of Node that it loads.
+  // Imported lazily, because few commands need this module and the parts of Node that it loads.
   const { runCompiled } = await import('./host/compiled.ts');
   const { exports, keepCode } = runCompiled<Program>(file);
   return { main: exports.main, keepCode };
