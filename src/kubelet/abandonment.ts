@@ -1,7 +1,8 @@
 /**
- * Gives up deleted Pods while the container engine is gone, so that their replicated volumes can move. Their containers cannot be stopped,
- * and may still run. So each Pod is fenced first: it loses its network and its volumes, whose devices then fail all requests. Only then is it
- * removed from the API. Its worker removes the containers when the engine is back.
+ * Abandons deleted Pods while the container engine is down, so that their replicated volumes can move. Their containers
+ * cannot be stopped, and may still run. So each Pod is fenced first: it loses its network and its volumes, whose
+ * devices then fail all requests. Only then is it removed from the API. Its worker removes the containers when the
+ * engine is back.
  *
  * The node controller decides whether to delete such Pods (actors/node), since it knows whether they can run elsewhere.
  */
@@ -16,7 +17,10 @@ import { deleteFromApi } from './pod/pod-removal.ts';
 import { isStatic } from './static-pods.ts';
 import type { Workers } from './workers.ts';
 
-/** The share of the grace time for which the engine may be away, as for a restart. It is over before the controller evicts. */
+/**
+ * The fraction of the grace period for which the engine may be down, as during a restart. It ends before the controller
+ * evicts Pods.
+ */
 const ENGINE_SHARE = 0.5;
 const LOOK_MS = 500;
 
@@ -30,17 +34,22 @@ export function createAbandonment(parts: {
   workers: Workers;
   /** The Pods of this node in the API. */
   stored: () => Pod[];
-  /** Returns true if the engine's containers were listed once, so that a Pod without a worker has none. */
+  /**
+   * Returns true once the engine's containers have been listed, so that a Pod without a worker is known to have none.
+   */
   hasListed: () => boolean;
 }): Abandonment {
   const { kubelet, workers } = parts;
   const { clock, log, csi, config, dataplane, events } = kubelet;
   const patienceMs = shortGraceMs(config.leaseDurationSeconds * 1000) * ENGINE_SHARE;
-  /** By uid. A Pod whose fencing has begun may have lost some of its mounts. */
+  /** The fencing progress of each Pod, keyed by uid. A Pod whose fencing has begun may have lost some of its mounts. */
   const progress = new Map<string, 'begun' | 'done'>();
   let isStopped = false;
 
-  /** Nothing fences other storage: a second Pod could write to it beside this one. */
+  /**
+   * Whether all of a Pod's storage can be fenced. Other storage cannot, and a second Pod could write to it at the same
+   * time as this one.
+   */
   function canBeFenced(pod: Pod): boolean {
     const mounts = csi?.mounts().filter(({ podUid }) => podUid === uidOf(pod)) ?? [];
     return (
@@ -79,7 +88,7 @@ export function createAbandonment(parts: {
     const due = deleted.filter((pod) =>
       progress.has(uidOf(pod)) ? progress.get(uidOf(pod)) === 'begun' : canBeFenced(pod),
     );
-    // They were bound to this node before it had reported that its engine is gone.
+    // These Pods were bound to this node before it reported that its engine is down.
     const unstarted = stored.filter(
       (pod) => isEnding(pod) && parts.hasListed() && !workers.has(uidOf(pod)) && pod.status?.startTime === undefined,
     );

@@ -1,10 +1,10 @@
-/** Pod addresses of one node: the lowest free one of its range; .0 and .1 (the node) stay out. Pure. */
+/** Allocates the Pod addresses of one node from its range, except .0 and .1 (the node). Pure. */
 import { assert, Fault } from '#src/base/fault.ts';
 
 export interface Addresses {
-  /** The same Pod gets the same address. Faults: KUBELET_NO_ADDRESS. */
+  /** Allocates an address; the same Pod always gets the same one. Faults: KUBELET_NO_ADDRESS. */
   take(podUid: string): string;
-  /** Take over the address of a sandbox that runs on after a restart. */
+  /** Takes over the address of a sandbox that kept running across a restart. */
   adopt(podUid: string, ip: string): void;
   release(podUid: string): void;
 }
@@ -29,7 +29,7 @@ export function createAddresses(podCidr: string): Addresses {
   assert(size >= 4, `the Pod range ${podCidr} is too small`);
   const byPod = new Map<string, number>();
   const taken = new Set<number>();
-  /** Addresses are assigned round-robin, so that a fresh Pod seldom gets one that others still remember. */
+  /** Addresses are assigned round-robin, so that a new Pod seldom gets one that others still remember. */
   let cursor = 2;
   return {
     take(podUid) {

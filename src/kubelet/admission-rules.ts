@@ -1,6 +1,6 @@
 /**
- * Decides which Pods a node takes, wherever they come from: a Pod with `nodeName` was seen by no scheduler, and the labels of a
- * node may have changed since one looked. Order, reasons and messages are those of Kubernetes' kubelet 1.36.
+ * Decides which Pods a node admits, wherever they come from. A Pod with `nodeName` bypassed the scheduler, and a node's
+ * labels may have changed since scheduling. The order, reasons and messages are those of Kubernetes' kubelet 1.36.
  */
 import { hostPortsOf, isTaken } from '#src/api/host-ports.ts';
 import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
@@ -20,9 +20,9 @@ export interface Refusal {
 
 export interface Place {
   node: Node;
-  /** Conditions such as DiskPressure that hold now. */
+  /** The pressure conditions, such as DiskPressure, that are currently true. */
   pressures: readonly string[];
-  /** The Pods that the node has taken and that have not ended. */
+  /** The Pods that the node has admitted and that have not terminated. */
   others: readonly Pod[];
 }
 
@@ -32,7 +32,7 @@ const OS_LABEL = 'kubernetes.io/os';
 /** These resources are checked first, in this order, and then all others by name. */
 const FIRST = ['cpu', 'memory', 'ephemeral-storage'];
 
-/** The reason why the node does not take the Pod; undefined if it does. Pure. */
+/** The reason why the node rejects the Pod; undefined if it admits it. Pure. */
 export function refusalOfPod(pod: Pod, place: Place): Refusal | undefined {
   return (
     refusedForPressure(pod, place.pressures) ?? refusedSysctl(pod) ?? refusedSystem(pod) ?? refusedPlace(pod, place)
@@ -41,7 +41,7 @@ export function refusalOfPod(pod: Pod, place: Place): Refusal | undefined {
 
 function refusedForPressure(pod: Pod, pressures: readonly string[]): Refusal | undefined {
   if (pressures.length === 0 || isCritical(pod)) return undefined;
-  // A Pod that has requested memory may have what was promised to it.
+  // Under memory pressure alone, a Pod that is not BestEffort is still admitted, as is one that tolerates the taint.
   const onlyMemory = pressures.every((type) => type === MEMORY_PRESSURE);
   if (onlyMemory && (qosClassOf(pod) !== 'BestEffort' || toleratesAll(pod.spec?.tolerations, [MEMORY_TAINT])))
     return undefined;
@@ -107,7 +107,8 @@ function lackingResource(pod: Pod, node: Node, others: readonly Pod[]): Refusal 
   if (full) return full;
   const names = Object.keys(wanted).filter((name) => !FIRST.includes(name));
   for (const name of [...FIRST, ...names.toSorted()]) {
-    // A device that the node does not know comes from elsewhere, such as a resource claim.
+    // An extended resource that the node does not offer is skipped, because it comes from elsewhere, such as a resource
+    // claim.
     if (isExtended(name) && offered[name] === undefined) continue;
     const lack = lacks(name, wanted[name] ?? 0, used[name] ?? 0);
     if (lack) return lack;

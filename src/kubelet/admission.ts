@@ -1,4 +1,7 @@
-/** Decides about each Pod once, from the Node object and the Pods that the node has taken. Read next: admission-rules.ts. */
+/**
+ * Admits or rejects each Pod once, based on the Node object and the Pods that the node has already admitted.
+ * Read next: admission-rules.ts.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -15,13 +18,14 @@ import { isCritical } from './preemption.ts';
 const NODES = { group: '', version: 'v1', resource: 'nodes' };
 
 /**
- * A ReplicaSet replaces a failed Pod at once. When its template names a node that it does not fit, that would continue as fast as
- * both can write, so each further Pod of one controller fails later than the one before.
+ * The back-off for rejected Pods. A ReplicaSet replaces a failed Pod at once. If its template names a node that it does
+ * not fit, that would repeat as fast as both can write, so each further Pod of one controller is failed later than the
+ * one before.
  */
 const HOLD_MS = 1000;
 const HOLD_MS_MAX = 300_000;
 
-/** `admitted`: the Pods that the node has taken and that have not ended. */
+/** `admitted` returns the Pods that the node has admitted and that have not terminated. */
 export function createAdmission(options: {
   client: Client;
   clock: Clock;
@@ -32,7 +36,7 @@ export function createAdmission(options: {
   makeRoom: (pod: Pod, node: Node) => void;
 }): Admit {
   const { client, clock, config } = options;
-  /** Holds by the uid of the controller whose Pod has failed here. */
+  /** The back-off state, keyed by the uid of the controller whose Pod was rejected here. */
   const holds = new Map<string, { untilMs: number; holdMs: number }>();
 
   function isHeld(pod: Pod): boolean {
@@ -46,7 +50,10 @@ export function createAdmission(options: {
     return false;
   }
 
-  /** The stored object has labels and taints that others wrote. Until it exists, the node's own settings are used instead. */
+  /**
+   * Reads this node's Node object, which has the labels and taints that others wrote. Until it exists, the node's own
+   * settings are used instead.
+   */
   async function ownNode(freshness: { resourceVersion?: string }): Promise<Node> {
     try {
       return await client.get<Node>(NODES, config.nodeName, freshness);
@@ -66,9 +73,10 @@ export function createAdmission(options: {
   return async (applicant) => {
     let node = await ownNode({ resourceVersion: '0' });
     let refusal = judge(applicant, node);
-    // The local state may lack a label that was set a moment ago.
+    // The Node is read again, because the local state may lack a label that was set a moment ago.
     if (refusal?.reason === 'NodeAffinity') refusal = judge(applicant, (node = await ownNode({})));
-    // No `await` may come between the decision and this assignment: two Pods that ask at the same time must not get one port.
+    // No `await` may come between the decision and this assignment, or two Pods that are admitted concurrently could
+    // get the same port.
     if (refusal) return { ...refusal, isHeld: isHeld(applicant.pod) };
     applicant.isAdmitted = true;
     if (isCritical(applicant.pod)) options.makeRoom(applicant.pod, node);
@@ -98,7 +106,10 @@ function presumedNode(config: KubeletConfig): Node {
   };
 }
 
-/** Returns true if the node accepts the Pod. It is also false when the API cannot answer yet; admission is then retried. */
+/**
+ * Returns true if the node admits the Pod. It also returns false if the API cannot respond yet; admission is then
+ * retried.
+ */
 export async function isTaken({ admit, log }: KubeletParts, worker: PodSide & Applicant): Promise<boolean> {
   try {
     const refusal = await admit(worker);

@@ -1,4 +1,4 @@
-/** The objects that Pods refer to, read from the API when a Pod needs them. */
+/** Reads the objects that Pods refer to from the API, when a Pod needs them. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
@@ -15,7 +15,7 @@ const ATTACH_WAIT_MS = 20_000;
 const ATTACH_POLL_MS = 250;
 
 export interface ApiObjects {
-  /** `isLocal`: the state of this node will do, however old it is. */
+  /** The reader for a namespace. With `isLocal`, this node's local state is used, however stale it is. */
   references(namespace: string, options?: { isLocal: boolean }): References;
   /** The RuntimeClass of this name; undefined if there is none. */
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
@@ -47,7 +47,10 @@ export function createApiObjects(options: {
     }
   }
 
-  /** An attachment usually follows a moment later. If it were reported as missing at once, users would see a failure. */
+  /**
+   * Waits for a VolumeAttachment, which usually appears a moment later. If it were reported as missing at once, users
+   * would see a failure.
+   */
   async function waitForAttachment(name: string, isLocal: boolean): Promise<VolumeAttachment | undefined> {
     const endMs = clock.monotonicMs() + (isLocal ? 0 : ATTACH_WAIT_MS);
     for (;;) {

@@ -1,4 +1,7 @@
-/** The volumes of Pods as the kubelet makes them, with each call counted by the plugin that Kubernetes has for it. */
+/**
+ * Wraps the Volumes port so that each call is counted in the kubelet's metrics, under the name of the corresponding
+ * Kubernetes volume plugin.
+ */
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 
@@ -8,7 +11,7 @@ export function countedVolumes(
   volumes: Volumes,
   options: {
     metrics: KubeletMetrics;
-    /** The plugin of a Pod's volume (kubelet-metrics.ts). */
+    /** Returns the plugin name for a Pod's volume (kubelet-metrics.ts). */
     pluginOf: (podUid: string, volume: string) => string;
   },
 ): Volumes {

@@ -1,6 +1,7 @@
 /**
- * Devices that the claims of a Pod were given: the driver on this node makes them ready before the Pod's containers begin, and
- * is called when the Pod no longer needs them (KEP-4381). Containers get them by their names in the Container Device Interface.
+ * Devices allocated to a Pod's ResourceClaims (KEP-4381). The driver on this node prepares them before the Pod's
+ * containers start, and is called again when the Pod no longer needs them. Containers get them by their Container
+ * Device Interface (CDI) names.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
@@ -25,10 +26,10 @@ const NOT_RELEASED: ExpiringProblemKind = {
 
 const VERSION = 'v1.DRAPlugin';
 const SERVICE = 'k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin';
-/** The time that Kubernetes, too, gives a driver for one call. */
+/** The timeout for one driver call, the same as in Kubernetes. */
 const CALL_MS = 45_000;
 
-/** The devices of each claim, by the name that the Pod gives it. */
+/** The devices of each claim, keyed by the claim's name in the Pod. */
 export type PodDevices = ReadonlyMap<string, readonly { requests: readonly string[]; cdiIds: readonly string[] }[]>;
 
 export const NO_DEVICES: PodDevices = new Map();
@@ -36,11 +37,11 @@ export const NO_DEVICES: PodDevices = new Map();
 export interface DeviceDrivers {
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
-  /** Idempotent. Faults: KUBELET_DEVICES. */
+  /** Prepares the devices of a Pod's claims. Idempotent. Faults: KUBELET_DEVICES. */
   prepare(pod: Pod): Promise<PodDevices>;
-  /** The Pod has ended. */
+  /** Releases the devices of a Pod that has terminated. */
   unprepare(podUid: string): Promise<void>;
-  /** The same for all that are in no confirmed list. */
+  /** Releases the devices of all Pods that are not in this confirmed list. */
   sweep(podUids: ReadonlySet<string>): void;
 }
 
@@ -56,19 +57,19 @@ interface Prepared {
 }
 
 export function createDeviceDrivers(options: {
-  /** The plug-ins of this machine; absent: no driver can register here. */
+  /** The plug-ins of this machine; if absent, no driver can register here. */
   plugins: Plugins | undefined;
   client: Client;
   log: Log;
   nodeName: string;
-  /** Device plug-ins register in the same way, and their devices are given back at the same time. */
+  /** The device plug-ins, which register in the same way and whose devices are released at the same time. */
   devicePlugins?: Pick<DevicePlugins, 'register' | 'gone' | 'release' | 'sweep'> | undefined;
 }): DeviceDrivers {
   const { plugins, client, log, nodeName, devicePlugins } = options;
   const drivers = new Map<string, PluginInfo>();
   /**
-   * Runs one call at a time for each claim: the last Pod that leaves must not take it from one that comes, and of two that
-   * leave together one is the last.
+   * Calls for one claim run in sequence. The last departing Pod must not unprepare it under an arriving one, and of two
+   * Pods that leave together exactly one must count as the last.
    */
   const inSequence = createSequences();
 
@@ -128,7 +129,7 @@ export function createDeviceDrivers(options: {
         for (const driver of names) {
           const note = { podUid: pod.metadata.uid ?? '', driver, claim };
           const own = await inSequence(claim.uid, async () => {
-            // Noted only where a driver can undo it.
+            // The claim is recorded only if a driver is present that can undo it.
             await pluginOf(driver).plugins.folder.save(idOf(note), note);
             return await call(driver, 'NodePrepareResources', claim);
           });
@@ -153,11 +154,11 @@ export function createDeviceDrivers(options: {
   };
 }
 
-/** The devices that a container asked for, by their CDI names. */
+/** The CDI names of the devices that a container requested. */
 export function devicesFor({ resources }: Container, devices: PodDevices): string[] {
   const ids = (resources?.claims ?? []).flatMap(({ name, request = '' }) =>
     (devices.get(name) ?? [])
-      // `gpu/large` is one of those that `gpu` let choose from.
+      // A subrequest such as `gpu/large` belongs to the request `gpu`.
       .filter(({ requests }) => {
         const bases = requests.map((one) => one.split('/')[0]);
         return request === '' || requests.length === 0 || bases.includes(request);
@@ -188,16 +189,16 @@ async function reservedClaim(client: Client, pod: Pod, key: string | undefined):
   return claim;
 }
 
-/** Takes all Pods that still have something to be taken back. */
+/** Receives the uids of all Pods whose resources still have to be released. */
 export type Sweeper = (podUids: ReadonlySet<string>) => void;
 
 /**
- * Releases the resources of Pods that are gone, one attempt at a time per Pod. Each failure reason is reported once, however
+ * Releases the resources of deleted Pods, one attempt at a time per Pod. Each failure reason is reported once, however
  * often it recurs.
  */
 export function createSweeper(options: {
   log: Log;
-  /** `a volume stays mounted`, for the log. */
+  /** The log message for a failure, such as `a volume stays mounted`. */
   failure: string;
   takeBack: (podUid: string) => Promise<void>;
 }): Sweeper {

@@ -1,4 +1,6 @@
-/** The values of the kubelet's metrics pages, without the text format: for the metrics history, which reads them often. */
+/**
+ * The values of the kubelet's metrics pages without the text format, for the metrics history, which reads them often.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Figures } from '#src/base/metrics.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
@@ -6,18 +8,21 @@ import { presentMetrics, type PresentValues } from './metrics/node-text.ts';
 import type { MeasuredNode } from './stats/measurements.ts';
 import { collectStats, type StatsOptions } from './stats/stats.ts';
 
-/** The places whose names the asker knows. */
+/** The number of series whose names the caller already knows. */
 export interface KnownPlaces {
   own: number;
   probes: number;
 }
 
 export interface ReportedFigures {
-  /** Of /metrics: counters since the start, and present values, whose places change. */
+  /**
+   * The values of /metrics: `own` holds the counters since startup, and `present` the current gauges, whose positions
+   * change.
+   */
   own: Figures;
   present: Figures;
   probes: Figures;
-  /** Of /metrics/cadvisor; its Pods have only what its labels are made of. */
+  /** The values of /metrics/cadvisor. Its Pods contain only the fields from which labels are built. */
   node: MeasuredNode;
 }
 
@@ -38,7 +43,7 @@ export function kubeletFigures({
       own: metrics.own.figures(known.own),
       present: (await presentMetrics(await present())).figures(0),
       probes: metrics.probes.figures(known.probes),
-      // The settings, where they come from, hold functions.
+      // Only the plain values are copied, because the settings that they come from contain functions.
       node: {
         atMs,
         machine: { cpuMillis: machine.cpuMillis, memoryBytes: machine.memoryBytes },

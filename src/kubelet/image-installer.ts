@@ -1,6 +1,7 @@
 /**
- * Makes a node hold the cluster's loaded images (loaded-images.ts): it fetches by digest what it lacks, also after it has joined or
- * returned. A receipt marks each load as done, so that a tag which is later rebuilt or pulled on this node is not set back.
+ * Keeps the cluster's loaded images (loaded-images.ts) installed on this node. It fetches missing ones by digest,
+ * including after the node has joined or returned. A receipt marks each load as done, so that a tag that is later
+ * rebuilt or pulled on this node is not reverted.
  * Owns: this node's copy of the list, its receipts, and every change of a loaded image's name in the engine.
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -22,22 +23,31 @@ import {
 } from '#src/client/loaded-images.ts';
 import { sharedCall } from './shared-call.ts';
 
-/** A load asks the connected nodes at once; this is for those that it missed. */
+/**
+ * The interval between checks. A load notifies the connected nodes at once, so this only matters for nodes that it
+ * missed.
+ */
 const CHECK_MS = 30_000;
 const RETRY_MS = 2_000;
-/** A container waits this long for the list. It then starts by the last one that was read, since there may be no quorum. */
+/**
+ * How long a container waits for the list. It then starts with the last list that was read, since there may be no
+ * quorum.
+ */
 const READ_WAIT_MS = 2_000;
 
 export interface ImageInstaller {
   start(): void;
   stop(): void;
-  /** The loaded image that a Pod gets for a name. `isFresh`: the list is read again even if it does not have the name. */
+  /**
+   * The loaded image that a Pod gets for a name. With `isFresh`, the list is reread even if the cached one lacks the
+   * name.
+   */
   find(wanted: { image: string; namespace: string }, isFresh?: boolean): Promise<LoadedImage | undefined>;
-  /** Reads the list again. Faults: ApiError. */
+  /** Rereads the list. Faults: ApiError. */
   refresh(): Promise<readonly LoadedImage[]>;
-  /** Returns true if the image had to be fetched. Faults: RUNTIME_IMAGE_PULL. */
+  /** Installs an image, and returns true if it had to be fetched. Faults: RUNTIME_IMAGE_PULL. */
   install(image: LoadedImage): Promise<boolean>;
-  /** Loads an archive into this node, and enters its images into the list under the names that `choose` gives them. */
+  /** Loads an archive into this node, and adds its images to the list under the names that `choose` gives them. */
   add(
     archive: AsyncIterable<Uint8Array>,
     how: { namespace: string | undefined; choose: ChooseImages },
@@ -58,10 +68,10 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   let list: readonly LoadedImage[] = [];
   let isCurrent = false;
   const fetching = new Map<string, Promise<void>>();
-  /** Names and receipts change in turn, so that a slow fetch cannot undo a later load. */
+  /** A mutex that serializes changes of names and receipts, so that a slow fetch cannot undo a later load. */
   let lastTurn: Promise<void> = Promise.resolve();
 
-  /** Resolves with the function that ends the turn. */
+  /** Acquires the mutex, and resolves with the function that releases it. */
   async function takeTurn(): Promise<() => void> {
     const before = lastTurn;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -70,7 +80,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     return resolve;
   }
 
-  /** Counts this node's writes of the list: a read that began before one is outdated. */
+  /** Counts this node's writes of the list. A read that began before a write is outdated. */
   let writes = 0;
   const refresh = sharedCall(async () => {
     const writesBefore = writes;
@@ -89,7 +99,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     }
   });
 
-  /** Only the end of the load takes a turn: until the manifest comes, the engine changes no name. */
+  /** Only the end of a load holds the mutex, because the engine changes no name until the manifest arrives. */
   async function loadInTurn<T>(
     archive: AsyncIterable<Uint8Array>,
     choose: ChooseImages,
@@ -107,7 +117,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     }
   }
 
-  /** Faults: RUNTIME_IMAGE_LOAD. */
+  /** The engine's id of an image that was just loaded. Faults: RUNTIME_IMAGE_LOAD. */
   async function idOf(name: string): Promise<string> {
     const held = findImage(await runtime.listImages(), name);
     if (held === undefined)
@@ -137,7 +147,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     log.info('installed a loaded image', { image: name, digest, from: node });
   }
 
-  /** Any node may give it, because the digest is checked. */
+  /** Fetches an image from any node that has it, which is safe because the digest is verified. */
   async function fetch(image: LoadedImage): Promise<void> {
     const others = peers.states().filter(({ name, connected }) => connected && name !== peers.self);
     let why = 'no connected node has it';
@@ -171,7 +181,8 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
 
   async function installAll(): Promise<void> {
     await refresh();
-    // These images are now removed like pulled ones, when the disk fills.
+    // Images that are no longer in the list lose their receipts, and are then removed like pulled ones when the disk
+    // fills.
     const names = new Set(list.map(engineNameOf));
     for (const name of [...receipts.all.keys()]) if (!names.has(name)) receipts.set(name, undefined);
     if (list.length === 0) return;
@@ -225,9 +236,10 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
           })),
         );
         added = chosen.flat();
-        // Without a quorum, or room in the list, no name changes.
+        // The update is checked first, so that no name changes without a quorum or without space in the list.
         withImages(await refresh(), added);
-        // If the list cannot be written after all, the next check brings the earlier image back.
+        // The receipts are invalidated, so that the next check restores the earlier image if the list cannot be written
+        // after all.
         for (const name of added.map(engineNameOf)) {
           const receipt = receipts.all.get(name);
           if (receipt !== undefined) receipts.set(name, { ...receipt, loadedAt: '' });

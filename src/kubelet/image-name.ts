@@ -9,7 +9,7 @@ const REFERENCE = new RegExp(
 const NAME_MAX = 255;
 const DIGEST_ALONE = /^[a-f0-9]{64}$/;
 
-/** The sentence that Kubernetes puts into the Pod's status; undefined when the name is good. */
+/** The message that Kubernetes puts into the Pod's status for an invalid image name; undefined if the name is valid. */
 export function wrongImageName(image: string): string | undefined {
   const why = flawOf(image);
   return why === undefined

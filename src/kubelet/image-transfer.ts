@@ -1,6 +1,7 @@
 /**
- * Moves images over the links between nodes. An image is always asked for by its digest or id: a tag may mean another image on each
- * node. Owns: the stream `kubelet.image.save`, and who may get what through it.
+ * Transfers images over the links between nodes. An image is always requested by its digest or id, because a tag may
+ * mean a different image on each node.
+ * Owns: the stream `kubelet.image.save`, and the authorization of requests on it.
  */
 import type { SubjectAccessReview } from '#src/api/objects/access.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -15,11 +16,14 @@ export type Asking = 'all' | CredentialHolder;
 
 export interface WantedImage {
   image: string;
-  /** The digest of a loaded image, which every node gets. */
+  /** The digest of a loaded image, which every node may get. */
   digest?: string;
-  /** For any other image: the id that the name must have on the giving node. */
+  /** For any other image, the id that the name must have on the sending node. */
   id?: string;
-  /** The holder whose Pods get the image; 'all': any Pod. Absent: the administrator has named the image, and no right is checked. */
+  /**
+   * The credential holder whose Pods get the image, or 'all' for any Pod. If absent, the administrator has named the
+   * image, and no permission is checked.
+   */
   for?: Asking;
 }
 
@@ -36,7 +40,10 @@ const WANTED = {
   for: optional((value) => value === 'all' || isShaped(HOLDER)(value)),
 };
 
-/** Finds an image by its name, id or digest in a registry. `name` is what the engine knows it by. */
+/**
+ * Finds an image by its name, its id, or its digest in a registry. The returned `name` is the image's name in the
+ * engine.
+ */
 export function findImage(images: readonly ListedImage[], image: string): (ListedImage & { name: string }) | undefined {
   const isPinned = image.includes('@');
   const name = isPinned ? engineNameOfPinned(image) : image;
@@ -49,7 +56,10 @@ export function findImage(images: readonly ListedImage[], image: string): (Liste
   return pulled && { ...pulled, name: image };
 }
 
-/** Opens the archive of an image on a node, which may be this one, and gives it to `take`. Faults: KUBELET_NO_IMAGE, WIRE_*. */
+/**
+ * Opens the archive of an image on a node, which may be this one, and passes it to `take`. Faults: KUBELET_NO_IMAGE,
+ * WIRE_*.
+ */
 export async function withArchive<T>(
   { peers, runtime }: { peers: Peers; runtime: Runtime },
   { node, wanted }: { node: string; wanted: WantedImage },
@@ -65,7 +75,7 @@ export async function withArchive<T>(
         () => writer.close(),
         (error: unknown) => writer.abort(error),
       )
-      .catch(() => undefined); // The reader has gone.
+      .catch(() => undefined); // The reader has stopped reading.
     return await take(readable).finally(() => archive.cancel());
   }
   const stream = await peers.openStream(node, 'kubelet.image.save', wanted);
@@ -74,13 +84,13 @@ export async function withArchive<T>(
     stream.end();
     return taken;
   } catch (error) {
-    // Otherwise the other side, and its engine, would wait forever.
+    // The stream is cancelled, because the other node and its engine would otherwise wait forever.
     stream.cancel(messageOf(error));
     throw error;
   }
 }
 
-/** Faults: KUBELET_NO_IMAGE. */
+/** The id of the image to send for a request, if the requester may have it. Faults: KUBELET_NO_IMAGE. */
 async function idToGive(
   runtime: Runtime,
   node: string,
@@ -96,15 +106,17 @@ async function idToGive(
   }
   const held = findImage(images, image);
   if (held === undefined) throw missing;
-  // An earlier release asks by the tag alone. That is answered only for `image push`.
+  // An earlier release requests images by tag alone, which is served only for `image push`.
   if (id === undefined && asking === undefined) return image;
   if (held.id !== id || !(await mayHave(runtime, held.name, asking))) throw missing;
   return held.id;
 }
 
-/** Answers the other nodes: an image that they want, and one that a server of an earlier release gives. */
+/**
+ * Serves the other nodes' image streams: requests for an image, and images pushed by a server of an earlier release.
+ */
 export function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
-  /** Faults: KUBELET_IMAGE. */
+  /** Validates a request header. Faults: KUBELET_IMAGE. */
   function wantedIn(header: unknown): WantedImage {
     if (misfit(header, WANTED) !== undefined) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
     return header as WantedImage;
@@ -116,10 +128,10 @@ export function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client,
   }
 
   peers.onStream('kubelet.image.save', async (_from, header, stream) => await save(wantedIn(header), stream));
-  // An agent speaks for no administrator, and only for logins that its own Pods have.
+  // An agent can never act as an administrator, and may use only the credentials that its own Pods have.
   peers.onStream('kubelet.image.save.for-agent', async (from, header, stream) => {
     const { for: asking = 'all', ...wanted } = wantedIn(header);
-    // A node that has joined again is called NAME.2 on the links.
+    // A node that has rejoined is named NAME.2 on the links.
     const [node = ''] = from.split('.');
     if (asking !== 'all' && !(await mayRead(client, node, asking)))
       throw new Fault(
@@ -161,7 +173,10 @@ async function mayRead(
   return status?.allowed === true;
 }
 
-/** Returns true if the asking node's Pod may have the image. Only the holder of a login is sent, never the login itself. */
+/**
+ * Returns true if the requesting node's Pod may have the image. Only the holder of the credentials is sent, never the
+ * credentials themselves.
+ */
 async function mayHave(runtime: Runtime, image: string, asking: Asking | undefined): Promise<boolean> {
   if (asking === undefined) return true;
   const logins = asking === 'all' ? [] : [{ registry: '', username: '', password: '', holder: asking }];

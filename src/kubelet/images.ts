@@ -1,6 +1,8 @@
 /**
- * Images between nodes: what `kontiki image` does on all of them, and where a Pod's image comes from when no registry answers.
- * Read next: loaded-images.ts (the cluster's list), image-installer.ts (a node follows it), image-transfer.ts (the streams).
+ * Shares images between nodes: implements `kontiki image` across all of them, and fetches a Pod's image from another
+ * node when no registry responds.
+ * Read next: loaded-images.ts (the cluster's list), image-installer.ts (how a node follows it), image-transfer.ts (the
+ * streams).
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -31,17 +33,20 @@ import { sharedCall } from './shared-call.ts';
 
 const LIST_MS = 10_000;
 const REMOVE_MS = 60_000;
-/** Enough for an image of some gigabytes over a slow link. */
+/** The timeout for installing an image, enough for several gigabytes over a slow link. */
 const INSTALL_MS = 30 * 60_000;
 
 export interface NodeImages {
   node: string;
   images: ListedImage[];
-  /** The reason why there is no list. */
+  /** The reason why the node's images could not be listed. */
   error?: string;
 }
 
-/** What became of an image on one node. `later`: the node is not connected, and follows when it returns. */
+/**
+ * The outcome of an image operation on one node. `later` means that the node is not connected, and catches up when it
+ * returns.
+ */
 export interface Delivery {
   node: string;
   result: 'given' | 'there' | 'removed' | 'absent' | 'later' | 'failed';
@@ -49,14 +54,14 @@ export interface Delivery {
 }
 
 export interface LoadOptions {
-  /** The only namespace whose Pods get the images; absent: all. */
+  /** The only namespace whose Pods get the images; absent means all namespaces. */
   namespace?: string | undefined;
-  /** Replaces the names in an archive of one image. */
+  /** A name that replaces the names in an archive with a single image. */
   name?: string | undefined;
 }
 
 export interface ImageExchange {
-  /** Absent: the runtime of this node has no images. */
+  /** The installer of loaded images; absent if this node's runtime has no images. */
   readonly installer: ImageInstaller | undefined;
   list(): Promise<NodeImages[]>;
   /** Loads an archive into this node and all others. Faults: KUBELET_IMAGE, RUNTIME_IMAGE_LOAD, ApiError. */
@@ -64,20 +69,20 @@ export interface ImageExchange {
     archive: AsyncIterable<Uint8Array>,
     options?: LoadOptions,
   ): Promise<{ images: string[]; architectures: string[]; deliveries: Delivery[] }>;
-  /** Loads an image that a node has; this node's comes first. Faults: KUBELET_NO_IMAGE, and those of `load`. */
+  /** Distributes an image that some node has, preferring this node's. Faults: KUBELET_NO_IMAGE, and those of `load`. */
   push(image: string): Promise<Delivery[]>;
   /** Removes a name from the list of loaded images and from all nodes. Faults: KUBELET_NO_IMAGE. */
   remove(image: string, namespace?: string): Promise<Delivery[]>;
   /**
-   * Fetches an image for a Pod with these logins, if all nodes that have its name have the same image. Returns the node that gave it and
-   * its name in the engine; undefined: there is none.
+   * Fetches an image from another node for a Pod with these credentials, provided that all nodes with this name have
+   * the same image. Returns the source node and the image's name in the engine, or undefined if no node has it.
    */
   fetch(image: string, logins: readonly RegistryCredentials[]): Promise<{ node: string; name: string } | undefined>;
 }
 
 export { fullImageName as fullName } from '#src/base/image-reference.ts';
 
-/** The image that a name means on all nodes that have it, and the servers among them. */
+/** The image that a name refers to on all nodes that have it, and the servers among those nodes. */
 interface Agreed {
   id: string;
   servers: string[];
@@ -95,7 +100,7 @@ export function createImageExchange(options: {
   const installer = receipts && createImageInstaller({ ...options, receipts });
   const others = () => peers.states().filter(({ name }) => name !== peers.self);
   const connected = (): string[] => others().flatMap(({ name, connected: is }) => (is ? name : []));
-  /** An image that an agent gives could be another one under the same id. */
+  /** Only servers are trusted as sources, because an agent could send a different image under the same id. */
   const isServer = (node: string): boolean => !others().some(({ name, isAgent }) => name === node && isAgent);
 
   function requireInstaller(): ImageInstaller {
@@ -129,7 +134,7 @@ export function createImageExchange(options: {
     return { id, servers: holders.map(({ node }) => node).filter(isServer) };
   }
 
-  /** Only a server may list the images of other nodes. */
+  /** Asks a server which image a name refers to, because only a server may list the images of other nodes. */
   async function askAgreed(image: string): Promise<Agreed | null> {
     for (const node of [...connected().filter(isServer), peers.self]) {
       try {
@@ -172,7 +177,10 @@ export function createImageExchange(options: {
     ];
   }
 
-  /** One result for each node: a failure counts before a transfer, and that before nothing to do. */
+  /**
+   * Installs images on all nodes. Each node gets one result, with a failure outranking a transfer, and a transfer
+   * outranking "already there".
+   */
   async function deliver(images: readonly LoadedImage[]): Promise<Delivery[]> {
     const rank = ({ result }: Delivery): number => ['there', 'given', 'later', 'failed'].indexOf(result);
     const all: Delivery[] = [];
@@ -235,7 +243,7 @@ export function createImageExchange(options: {
       if (id === undefined) return undefined;
       const name = image.includes('@') ? engineNameOfPinned(image) : image;
       const choose: ChooseImages = (found) => Promise.resolve(namedImages(found, fullImageName(name), { isOwn: true }));
-      // One login after another is tried, so that it is known which one was accepted.
+      // The credentials are tried one at a time, so that it is known which were accepted.
       for (const login of [undefined, ...logins.filter(({ holder }) => holder !== undefined)]) {
         const asking: Asking = login?.holder ?? 'all';
         for (const node of servers.filter((one) => one !== peers.self)) {
@@ -261,7 +269,10 @@ function nameIn(payload: unknown): string {
   return payload as string;
 }
 
-/** The images of an archive with the names that they get. `isOwn`: the node has chosen the name. Faults: KUBELET_IMAGE. */
+/**
+ * The images of an archive with the names that they will get. `isOwn` is true if the node chose the name. Faults:
+ * KUBELET_IMAGE.
+ */
 function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn = false } = {}): ArchivedImage[] {
   const refusal = (why: string): Fault => new Fault('KUBELET_IMAGE', why, 'never');
   if (name !== undefined && found.length > 1)
@@ -283,6 +294,9 @@ function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn =
   return named;
 }
 
-/** The registry has said nothing about the image: the network, DNS or the registry itself is unavailable. */
+/**
+ * Whether a pull failed without an answer about the image, because the network, DNS or the registry itself is
+ * unavailable.
+ */
 export const isRegistryAway = (message: string): boolean =>
   ['name', 'network', 'server'].includes(registryFailureOf(message) ?? '');

@@ -1,9 +1,10 @@
 /**
- * The kubelet: the Pods of one node, from binding to last delete.
- * Owns: the parts of a kubelet and how they know each other; the Node object and its Lease; the streams into this node's
+ * The kubelet, which manages the Pods of one node from binding to final deletion.
+ * Owns: the kubelet's components and their wiring; the Node object and its Lease; the streams into this node's
  * containers.
  * Imports: std, ports, api, actors, client, wire's streams. Never: a container engine, the store.
- * Read next: pod-sync.ts (which Pods run here), pod/pod-worker.ts (the life of one), serving.ts (what others ask this node).
+ * Read next: pod-sync.ts (which Pods run here), pod/pod-worker.ts (the lifecycle of one Pod), serving.ts (requests to
+ * this node).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -78,26 +79,31 @@ export type { KubeletConfig } from './config.ts';
 
 export interface Kubelet {
   readonly images: ImageExchange;
-  /** Shown at its /metrics. */
+  /** The metrics that the kubelet serves at /metrics. */
   readonly metrics: Metrics;
-  /** All that its pages of metrics say, without text. */
+  /** The values of all of the kubelet's metrics pages, without the text format. */
   readonly figures: KubeletFigures;
   start(): void;
-  /** Returns true if the Node object in the API says Ready. */
+  /** Returns true if the Node object in the API is Ready. */
   isReady(): boolean;
-  /** The port of its own HTTP server (apiserver/kubelet), which the Node advertises. */
+  /** Sets the port of the kubelet's own HTTP server (apiserver/kubelet), which the Node advertises. */
   servedAt(port: number): void;
   /** Writes the Node object now, since the node's problems have changed. */
   problemsChanged(): void;
   runTestContainer: TestContainer['run'];
   listActors(): WorkerView[];
-  /** The machine is going down: traffic, Pods and volumes go to other nodes (shutdown.ts). Takes up to `SHUTDOWN_MS_MAX`. */
+  /**
+   * Terminates the Pods because the machine is shutting down, so that traffic, Pods and volumes move to other nodes
+   * (shutdown.ts). Takes up to `SHUTDOWN_MS_MAX`.
+   */
   endPods(): Promise<void>;
-  /** Only this process is about to stop: the node gets the whole grace time to return. */
+  /**
+   * Extends the Lease when only this process is about to stop, so that the node has the full grace period to return.
+   */
   extendLease(): Promise<void>;
-  /** Containers continue. */
+  /** Stops the kubelet. Containers keep running. */
   stop(): void;
-  /** Stop, and remove every container of this node: the operator takes the cluster down. */
+  /** Stops the kubelet and removes every container of this node, for when the operator takes the cluster down. */
   removeContainers(): Promise<void>;
 }
 
@@ -112,11 +118,11 @@ export interface KubeletOptions {
   dataplane: Dataplane;
   peers: Peers;
   config: KubeletConfig;
-  /** The plug-ins of this machine; absent if there are no drivers of volumes here. */
+  /** The plug-ins of this machine; absent if there are no volume drivers here. */
   plugins?: Plugins | undefined;
-  /** The links to the containers' logs; absent if only the API reads these logs. */
+  /** The links to the containers' log files; absent if the logs are read only through the API. */
   containerLogs?: ContainerLogs | undefined;
-  /** The node's; absent if it has one of its own. */
+  /** The node's shared informer cache; if absent, the kubelet creates its own. */
   cache?: NodeCache;
 }
 
@@ -124,7 +130,10 @@ export function createKubelet(options: KubeletOptions): Kubelet {
   return new NodeKubelet(options);
 }
 
-/** Each part is made once, in the order of the constructor; what a part calls later may be made after it. */
+/**
+ * Each component is created once, in the order of the constructor. A component that is only called later may be created
+ * after its caller.
+ */
 class NodeKubelet implements Kubelet {
   readonly #options: KubeletOptions & { cache: NodeCache };
   readonly #workers = new Workers();
@@ -147,7 +156,7 @@ class NodeKubelet implements Kubelet {
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
   readonly #testContainer: TestContainer;
-  /** The port of the HTTP server of this kubelet; undefined if it is not served yet. */
+  /** The port of this kubelet's HTTP server; undefined if it is not listening yet. */
   #port: number | undefined;
   readonly images: ImageExchange;
   readonly figures: KubeletFigures;
@@ -273,7 +282,7 @@ class NodeKubelet implements Kubelet {
     };
   }
 
-  /** The parts that the worker of each Pod uses. */
+  /** Creates the dependencies that each Pod's worker uses. */
   #createParts(): KubeletParts {
     const { client, clock, log, config, random, dataplane, prober, containerLogs, plugins } = this.#options;
     const runtime = this.#runtime;

@@ -1,6 +1,6 @@
 /**
- * Removes what the node holds of Pods that are no longer its own: sandboxes, containers, volumes, addresses.
- * Its caller has the proof that the Pods are gone (pod-sync.ts).
+ * Removes what the node still holds of Pods that no longer belong to it: sandboxes, containers, volumes and addresses.
+ * The caller must have confirmed that the Pods are gone (pod-sync.ts).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
@@ -17,7 +17,7 @@ const LEFTOVERS: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** The name of a Pod's folder. Beside these are the volumes of claims, which outlive Pods. */
+/** Matches the name of a Pod's volume folder. The other folders are the volumes of claims, which outlive Pods. */
 const POD_UID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 type Stranger = Pick<SandboxState, 'id' | 'podUid'>;
@@ -25,7 +25,7 @@ type Stranger = Pick<SandboxState, 'id' | 'podUid'>;
 export class Leftovers {
   readonly #kubelet: KubeletParts;
   readonly #workers: ReadonlyMap<string, unknown>;
-  /** Volumes of earlier lives of this node were looked for. */
+  /** True once the volumes left by earlier processes of this node have been swept. */
   #hasSweptVolumes = false;
   /** Ids of sandboxes that are being removed. */
   readonly #removing = new Set<string>();
@@ -36,8 +36,8 @@ export class Leftovers {
   }
 
   /**
-   * Removes what belongs to none of the node's Pods (`own`). It is not awaited: an engine that hangs on one sandbox must not
-   * delay new Pods. `removed` is called after each sandbox.
+   * Removes everything that belongs to none of the node's Pods (`own`). The removal is not awaited, because an engine
+   * that hangs on one sandbox must not delay new Pods. `removed` is called after each sandbox.
    */
   sweep(seen: RuntimeView, own: readonly Pod[], removed: () => void): void {
     const { csi, devices, shownVolumes, log } = this.#kubelet;
@@ -66,11 +66,11 @@ export class Leftovers {
     }
   }
 
-  /** Volumes of Pods that were deleted while the node was away, and that have no sandbox. */
+  /** Removes the volumes of Pods that were deleted while the node was down, and that have no sandbox. */
   async #sweepVolumes(inUse: ReadonlySet<string>): Promise<void> {
     const { volumes, log } = this.#kubelet;
     for (const podUid of (await volumes.owners?.()) ?? []) {
-      // A Pod may have begun since.
+      // The workers are checked again, because a Pod may have started in the meantime.
       if (!POD_UID.test(podUid) || inUse.has(podUid) || this.#workers.has(podUid)) continue;
       log.info('removing the volumes of a pod that is no longer on this node', { pod: podUid });
       await volumes.remove(podUid);
@@ -89,7 +89,7 @@ export class Leftovers {
     addresses.release(podUid);
   }
 
-  /** Remove every container of this node, whatever the API says. */
+  /** Removes every container of this node, regardless of the API. */
   async removeAll(): Promise<void> {
     const { runtime, volumes, dataplane, logLinks, log } = this.#kubelet;
     const seen = await this.#kubelet.runtimeView();
@@ -110,7 +110,8 @@ export class Leftovers {
 function podsInUse(seen: RuntimeView, own: readonly Pod[], explained: ReadonlySet<string>): Set<string> {
   // Volumes and devices that a container still uses are removed after the container.
   const inUse = new Set([...explained, ...seen.sandboxes.map(({ podUid }) => podUid)]);
-  // A Pod that has ended gives everything back itself; that may have failed, and other Pods wait for it.
+  // A terminated Pod releases its resources itself, but that may have failed while other Pods wait for them, so it is
+  // swept too.
   const running = new Set(seen.sandboxes.flatMap(({ podUid, state }) => (state === 'ready' ? podUid : [])));
   for (const pod of own) {
     const { uid = '' } = pod.metadata;

@@ -1,13 +1,13 @@
-/** Shows log collectors where the logs of this node's containers are. */
+/** Keeps the links through which log collectors find the logs of this node's containers. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerLog, ContainerLogs, ContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
 export interface LogLinks {
-  /** Called at once, since the first lines of a container often matter most. */
+  /** Links a container's log as soon as it has started, since its first lines often matter most. */
   started(container: ContainerState): void;
   looked(seen: Pick<RuntimeView, 'takenAtMs' | 'containers'>): void;
-  /** The containers of this node are gone for good. */
+  /** Removes all links, when the containers of this node are permanently removed. */
   clear(): void;
 }
 
@@ -25,7 +25,7 @@ export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefine
     },
     looked({ takenAtMs, containers }) {
       const ids = new Set(containers.map(({ id }) => id));
-      // A container that has started since is not in the list.
+      // A container that started after the list was taken is missing from it, and is kept.
       for (const [id, { sinceMs }] of known) if (!ids.has(id) && sinceMs < takenAtMs) known.delete(id);
       containers.forEach(note);
       show();
@@ -37,7 +37,7 @@ export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefine
   };
 }
 
-/** The log of a container; undefined: its Pod is not known. */
+/** The log of a container; undefined if its Pod is not known. */
 function logOf({ id, podUid, name, attempt, labels, logPath }: ContainerState): ContainerLog | undefined {
   const podNamespace = labels['io.kubernetes.pod.namespace'];
   const podName = labels['io.kubernetes.pod.name'];

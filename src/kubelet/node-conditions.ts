@@ -18,10 +18,13 @@ const OWN_CONDITIONS = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready'
 const isOwnNetworkCondition = ({ type, reason = '' }: NodeCondition): boolean =>
   type === NETWORK_UNAVAILABLE && Object.values<string>(OWN_NETWORK_REASONS).includes(reason);
 
-/** `example.com/dongle`; names without a domain, and those of Kubernetes itself, are the kubelet's. */
+/**
+ * Whether a resource is an extended one, such as `example.com/dongle`. Names without a domain, and those of Kubernetes
+ * itself, belong to the kubelet.
+ */
 const isExtended = (name: string): boolean => name.includes('/') && !/^([^/]+\.)?kubernetes\.io\//.test(name);
 
-/** Extended resources that were added to the capacity by a patch. Pods get all of them. */
+/** The extended resources that were added to the capacity by a patch. They are fully allocatable to Pods. */
 export function keptResources({ capacity = {} }: NodeStatus = {}): Record<string, string> {
   return Object.fromEntries(Object.entries(capacity).filter(([name]) => isExtended(name)));
 }
@@ -33,12 +36,12 @@ export function keptConditions({ conditions = [] }: NodeStatus = {}): NodeCondit
 
 export interface NodeHealth {
   wallMs: number;
-  /** The shortages that hold now, in Kubernetes' words. */
+  /** The pressure conditions that are currently true, with Kubernetes' reasons and messages. */
   pressures: readonly { type: string; reason: string; message: string }[];
-  /** The limitations of this host, in sentences. */
+  /** The limitations of this host, one sentence each. */
   limits: readonly string[];
   problems: readonly Problem[];
-  /** Why no Pod can be started; undefined: the node is ready. */
+  /** The reason why no Pod can be started; undefined if the node is ready. */
   notReady: string | undefined;
 }
 
@@ -49,8 +52,8 @@ const CALM = [
 ] as const;
 
 /**
- * The conditions that a kubelet writes about its own node.
- * `before` are the conditions that the Node has: one whose status stays keeps the time of its last transition.
+ * The conditions that a kubelet writes about its own node. `before` holds the Node's current conditions; one whose
+ * status is unchanged keeps its `lastTransitionTime`.
  */
 export function ownConditions(before: readonly NodeCondition[], health: NodeHealth): NodeCondition[] {
   const now = formatTime(health.wallMs);

@@ -1,26 +1,26 @@
-/** `status.images` of the Node, by which the scheduler prefers nodes that need not pull. */
+/** Builds `status.images` of the Node, by which the scheduler prefers nodes that do not need to pull. */
 import type { ContainerImage } from '#src/api/objects/node.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { fullName } from './images.ts';
 
 /**
- * Kubernetes' nodeStatusMaxImages, and twice its number of names, since each name appears in two forms. Each copy of the Node
- * has them all.
+ * Kubernetes' nodeStatusMaxImages, and twice its limit on names, since each name appears in two forms. The limits
+ * matter because every copy of the Node contains the whole list.
  */
 const IMAGES_MAX = 50;
 const NAMES_MAX = 10;
-/** Images may also be loaded or removed without this node. */
+/** How long the list is cached. Images may also be loaded or removed without this node's involvement. */
 const FRESH_MS = 60_000;
 
 export interface NodeImageList {
-  /** The images, the largest first. While the engine does not answer the last list stays. */
+  /** The images, the largest first. While the engine does not respond, the last list is returned. */
   list(): Promise<ContainerImage[]>;
   /** Called when this node has pulled, loaded or removed an image. */
   changed(): void;
 }
 
-/** Names an image as the engine does, and in full: Pods may write it either way. */
+/** Lists an image under the engine's names and under its full names, since Pods may use either form. */
 function shown({ names, bytes }: { names: string[]; bytes: number }): ContainerImage {
   const all = new Set([...names, ...names.filter((name) => !name.includes('@')).map(fullName)]);
   return { names: [...all].slice(0, NAMES_MAX), sizeBytes: bytes };
@@ -41,7 +41,7 @@ export function createNodeImageList(runtime: Pick<Runtime, 'listImages'>, clock:
           .map(shown);
         readAtMs = atMs;
       } catch {
-        // The Ready condition reports an engine that does not answer.
+        // An unresponsive engine is reported by the Ready condition instead.
       }
       return known;
     },

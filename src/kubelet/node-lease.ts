@@ -1,5 +1,5 @@
 /**
- * The Lease of this node: its renewal is the heartbeat by which the leader knows that the node lives. It has a loop of its own, so
+ * Renews this node's Lease, the heartbeat by which the leader knows that the node is alive. It has its own loop, so
  * that it never waits for the node's status, the container engine or an earlier request.
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -16,13 +16,19 @@ import type { KubeletConfig } from './config.ts';
 
 const LEASE_NAMESPACE = 'kube-node-lease';
 const RETRY_MS = 300;
-/** The longest pause after failures, as a share of the interval. Hundreds of nodes that retry at once add to an overload. */
+/**
+ * The longest delay after failures, as a fraction of the interval. Retries back off because hundreds of nodes that
+ * retry at once add to an overload.
+ */
 const RETRY_SHARE_MAX = 1 / 4;
-/** The renewal before a stop may conflict with one that is under way. */
+/** The number of attempts for the last renewal before a stop, which may conflict with one in progress. */
 const LAST_ATTEMPTS_MAX = 3;
 
 export interface LeaseLoop extends Loop {
-  /** This process is about to stop, and the next one needs time to start: the Lease gets the whole grace time again. */
+  /**
+   * Renews the Lease with the full grace period, because this process is about to stop and the next one needs time to
+   * start.
+   */
   extend(): Promise<void>;
 }
 
@@ -32,7 +38,7 @@ export function createLeaseLoop(options: {
   clock: Clock;
   log: Log;
   config: KubeletConfig;
-  /** While this holds, the node promises the short grace time, and renews more often. */
+  /** While this returns true, the node commits to the short grace period and renews more often. */
   hasReplicatedVolumes: () => boolean;
   renewed: () => void;
 }): LeaseLoop {
@@ -41,7 +47,7 @@ export function createLeaseLoop(options: {
   const shortSeconds = Math.ceil(shortGraceMs(wholeSeconds * 1000) / 1000);
   const renew = createLeaseRenewal(client, clock, config.nodeName);
   let isExtended = false;
-  /** The stored Lease may have the short time. */
+  /** True if the stored Lease may have the short duration. */
   let mayBeShort = false;
   const loop = createLoop({
     clock,
@@ -53,7 +59,8 @@ export function createLeaseLoop(options: {
       const seconds = !isExtended && options.hasReplicatedVolumes() ? shortSeconds : wholeSeconds;
       const intervalMs = Math.round((leaseRenewMs * seconds) / wholeSeconds);
       mayBeShort ||= seconds < wholeSeconds;
-      // A request may hang at a server for longer than the grace time. It keeps running, but the next one does not wait for it.
+      // A request may hang at a server for longer than the grace period. It keeps running, but the next renewal does
+      // not wait for it.
       const late = Promise.withResolvers<never>();
       const timer = clock.after(intervalMs, () =>
         late.reject(new Fault('KUBELET_LEASE_LATE', `the Lease was not renewed within ${intervalMs} ms`, 'later')),
@@ -91,8 +98,9 @@ export function createLeaseLoop(options: {
 }
 
 /**
- * The pause until the next renewal. Nodes of one machine have the same clock: at common moments their writes share frames and syncs, and the
- * leader's heartbeats can be rare in between. Nodes of many machines at once would hold up other writes.
+ * The delay until the next renewal. Nodes of one machine share a clock and renew at the same moments, so that their
+ * writes share frames and syncs, and the leader's heartbeats can be rare in between. Nodes on different machines do
+ * not, because renewing all at once would delay other writes.
  */
 export function pauseOf(
   { leaseRenewMs, isOneOfMany }: Pick<KubeletConfig, 'leaseRenewMs' | 'isOneOfMany'>,
@@ -100,14 +108,14 @@ export function pauseOf(
 ): number {
   if (isOneOfMany !== true) return leaseRenewMs;
   const leftMs = leaseRenewMs - (wallMs % leaseRenewMs);
-  // The moment that has just passed, or comes right now, counts as this one.
+  // A common moment that is less than a quarter of the interval away is skipped.
   return leftMs < leaseRenewMs / 4 ? leftMs + leaseRenewMs : leftMs;
 }
 
-/** Returns the function that renews the Lease. It makes the Lease if there is none. */
+/** Returns the function that renews the Lease, and creates it if there is none. */
 function createLeaseRenewal(client: Client, clock: Clock, nodeName: string): (seconds: number) => Promise<void> {
   const within = { namespace: LEASE_NAMESPACE };
-  /** As it was written last. Undefined while a renewal is under way and after one has failed: it may have changed. */
+  /** The Lease as it was last written. Undefined during a renewal and after a failed one, since it may have changed. */
   let written: Lease | undefined;
   return async (leaseDurationSeconds) => {
     let lease = written;

@@ -1,6 +1,6 @@
 /**
- * The Node object of this node: registered once, its status and Lease kept fresh.
- * Read next: node-shape.ts (what the Node says).
+ * Registers this node's Node object, and keeps its status and Lease up to date.
+ * Read next: node-shape.ts (the content of the Node).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -39,16 +39,22 @@ const RETRY_MS = 300;
 const PING_TIMEOUT_MS = 5000;
 /** The status is written when it changed, and at least this often (Kubernetes: nodeStatusReportFrequency). */
 const REPORT_MS = 300_000;
-/** Other programs may write the Node at any time, and their changes have to stay. */
+/**
+ * The number of write attempts after conflicts. Other programs may write the Node at any time, and their changes must
+ * be kept.
+ */
 const ATTEMPTS_MAX = 5;
 
 export interface NodeKeeper {
   start(): void;
-  /** Returns true if the Node object in the API says Ready. */
+  /** Returns true if the Node object in the API is Ready. */
   isReady(): boolean;
   /** Writes the status now, since a part of it has changed. */
   requestUpdate(): void;
-  /** Resolves when the API has a status that was made after this call. Never resolves if the keeper stops before that. */
+  /**
+   * Resolves when the API has a status that was computed after this call. Never resolves if the keeper stops before
+   * that.
+   */
   update(): Promise<void>;
   /** See `LeaseLoop.extend`. */
   extendLease(): Promise<void>;
@@ -63,7 +69,7 @@ export interface NodeKeeperOptions {
   config: KubeletConfig;
   pressures: Evictor['pressures'];
   isGoingDown: () => boolean;
-  /** The volumes of CSI drivers for `status.volumesInUse`. Undefined: not known yet. */
+  /** The CSI volumes for `status.volumesInUse`; undefined if not known yet. */
   volumesInUse: () => string[] | undefined;
   hasReplicatedVolumes: () => boolean;
   /** Called after each check of the container engine. */
@@ -71,7 +77,7 @@ export interface NodeKeeperOptions {
   images: NodeImageList;
   /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: () => number | undefined;
-  /** The resources of device plug-ins; undefined: none can register here. */
+  /** The resources of device plug-ins; undefined if none can register here. */
   pluginResources: () => PluginResources | undefined;
 }
 
@@ -80,10 +86,10 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
   const report = createReport(options);
   let ready = false;
   let isWriting = false;
-  // The status is looked at after each renewal, so that an idle node wakes once for both.
+  // The status is checked after each Lease renewal, so that an idle node wakes only once for both.
   const lease = createLeaseLoop({ ...options, renewed: () => loop.soon() });
   let isStopped = true;
-  /** The callers of `update`. */
+  /** The callers that are waiting in `update`. */
   const waiting: (() => void)[] = [];
   const loop = createLoop({
     clock,
@@ -98,7 +104,7 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
         isWriting = false;
       }
       for (const resolve of waiting.splice(0, served)) resolve();
-      // A node whose status was never accepted sends no heartbeats.
+      // The Lease is started only now, so that a node whose status was never accepted sends no heartbeats.
       if (!isStopped) lease.start(0);
     },
     failed: (error) => log.debug('the node status waits for the API', { error: messageOf(error) }),
@@ -130,7 +136,7 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
   };
 }
 
-/** Returns the function that writes the Node where it is due, and returns whether the Node in the API says Ready. */
+/** Returns a function that writes the Node if that is due, and returns whether the Node in the API is Ready. */
 function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   const { client, clock, config } = options;
   let reportedMs = -Infinity;
@@ -163,7 +169,7 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   return async () => {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        // After a conflict the leader has to say what the others have written.
+        // After a conflict the Node is read from the leader, to see what others have written.
         await writeIfDue(attempt === 1 ? rereader : client);
         return isReady;
       } catch (error) {
@@ -173,7 +179,7 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   };
 }
 
-/** The engine's last response. A hung engine gets no further requests, since the status would wait for the answer. */
+/** The engine's last response. A hung engine gets no further requests, since the status would wait for them. */
 interface EngineFacts {
   info?: RuntimeInfo;
   images: NodeFacts['images'];
@@ -196,7 +202,7 @@ async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promi
   return {
     health: {
       limits: [...limits, ...(await config.limits())],
-      // The limits come first: to look for them may find problems.
+      // The problems are listed after the limits, because checking the limits may find new problems.
       problems: log.problems.list(),
       pressures,
       notReady,

@@ -1,4 +1,4 @@
-/** The Node object as its kubelet wants it: from the settings and what was found out about the machine. Pure. */
+/** Builds the desired Node object from the kubelet's settings and what was observed about the machine. Pure. */
 import { bounded, PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Node, NodeStatus } from '#src/api/objects/node.ts';
 import { secondRange } from '#src/api/second-family.ts';
@@ -13,19 +13,19 @@ export interface NodeFacts {
   annotations: Record<string, string>;
   runtimeVersion: string;
   images: NonNullable<NodeStatus['images']>;
-  /** The volumes of CSI drivers. Undefined: not known yet. */
+  /** The CSI volumes in use; undefined if not known yet. */
   volumesInUse: string[] | undefined;
   /** The port of the kubelet's own HTTP server; undefined if it has none. */
   port: number | undefined;
-  /** The resources of device plug-ins; undefined: none can register here. */
+  /** The resources of device plug-ins; undefined if none can register here. */
   plugged: PluginResources | undefined;
 }
 
-/** Fields of the Node that other programs wrote stay. `before` is undefined if there is no Node yet. */
+/** Builds the Node, keeping the fields that other programs wrote. `before` is undefined if there is no Node yet. */
 export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | undefined): Node {
   const { podCidr, secondPods, system } = config;
   const podCIDRs = secondPods === undefined ? [podCidr] : [podCidr, secondRange(secondPods, podCidr)];
-  // The name may have been that of a server before.
+  // The server label is dropped, because the name may have belonged to a server before.
   const labelsBefore = Object.entries(before?.metadata.labels ?? {}).filter(([label]) => label !== SERVER_LABEL);
   const limits = [...facts.health.limits, ...labelLimits(config, before)];
   const { [PROBLEMS_ANNOTATION]: _earlier, ...others } = before?.metadata.annotations ?? {};
@@ -61,7 +61,10 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
 
 const maySet = ({ isAgent }: KubeletConfig, label: string): boolean => !isAgent || isNodesOwnLabel(label);
 
-/** The API would refuse the whole Node for one such label, so it is left out, and the condition KontikiLimited says so. */
+/**
+ * Describes the configured labels that this node may not set. The API would reject the whole Node for one such label,
+ * so it is omitted and reported in the condition KontikiLimited.
+ */
 function labelLimits(config: KubeletConfig, before: Node | undefined): string[] {
   return Object.entries(config.labels)
     .filter(([label, value]) => !maySet(config, label) && before?.metadata.labels?.[label] !== value)
@@ -132,7 +135,10 @@ const readyOf = (status: NodeStatus | undefined): string | undefined =>
 
 export const isNodeReady = ({ status }: Node): boolean => readyOf(status) === 'True';
 
-/** The facts of a Node whose change is written at once, as one text. Times and conditions of others are left out. */
+/**
+ * A text of the Node's fields whose change must be written at once. Timestamps and other programs' conditions are
+ * omitted.
+ */
 export function shapeOf({ metadata, status }: Node, before: Node | undefined): string {
   const others = keptConditions(before?.status);
   return JSON.stringify([
@@ -148,9 +154,9 @@ export function shapeOf({ metadata, status }: Node, before: Node | undefined): s
   ]);
 }
 
-/** Returns true if another program has changed what this kubelet says in the status of its Node. */
+/** Returns true if another program has changed the parts of the Node's status that this kubelet reports. */
 export const isStatusChanged = (before: Node | undefined, node: Node): boolean =>
-  // A resource that was removed from the capacity has to be removed here, too.
+  // A resource that was removed from the capacity must be removed from `allocatable` too.
   !isSameKeys(before?.status?.allocatable, node.status?.allocatable) ||
   readyOf(before?.status) !== readyOf(node.status) ||
   before?.metadata.annotations?.[PROBLEMS_ANNOTATION] !== node.metadata.annotations?.[PROBLEMS_ANNOTATION];
@@ -159,7 +165,7 @@ function isSameKeys(a: Record<string, string> = {}, b: Record<string, string> = 
   return Object.keys(a).toSorted().join() === Object.keys(b).toSorted().join();
 }
 
-/** Returns true if the stored Node `a` has all fields of `b` other than the status. */
+/** Returns true if the stored Node `a` has all fields of `b` except the status. */
 export function isSameBesideStatus(a: Node, b: Node): boolean {
   const isIn = (all: Record<string, string> | undefined, some: Record<string, string> = {}): boolean =>
     Object.entries(some).every(([key, value]) => all?.[key] === value);

@@ -1,4 +1,4 @@
-/** The parts of a kubelet that the workers of Pods use. */
+/** The kubelet's components that Pod workers depend on. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeClass } from '#src/api/objects/policy.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -34,9 +34,9 @@ export interface Claimed {
 /** The Pods of this node, as the worker of one of them sees them (workers.ts). */
 export interface Neighbours {
   measured(): MeasuredPod[];
-  /** The resources that the node's other Pods were granted. */
+  /** The resources that were granted to the node's other Pods. */
   claimedByOthers(podUid: string): Claimed;
-  /** The Pod has left this node, and nothing of it is here any more. */
+  /** Called when a Pod has left this node and nothing of it remains. */
   gone(worker: { readonly uid: string }): void;
 }
 
@@ -46,7 +46,10 @@ export interface KubeletParts {
   log: Log;
   runtime: Runtime;
   volumes: Volumes;
-  /** The notes that an earlier process of this node has saved, by Pod uid. The Pod's worker takes its own (pod/stop-record.ts). */
+  /**
+   * The records that an earlier process of this node has saved, keyed by Pod uid. Each Pod's worker takes its own
+   * (pod/stop-record.ts).
+   */
   podNotes: Map<string, string>;
   prober: Prober;
   metrics: KubeletMetrics;
@@ -55,40 +58,40 @@ export interface KubeletParts {
   addresses: Addresses;
   statusWriter: StatusWriter;
   config: KubeletConfig;
-  /** The facts that the runtime reports when it first answers. */
+  /** The information that the runtime reported when it first responded. */
   engine: Pick<RuntimeInfo, 'containers' | 'idScheme'>;
   /** The RuntimeClass of this name; undefined if there is none. */
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
-  /** The volumes of CSI drivers; absent if there are no drivers here. */
+  /** The CSI volumes; absent if there are no drivers here. */
   csi: CsiVolumes | undefined;
   devices: DeviceDrivers;
-  /** The devices of plug-ins; absent if there are no plug-ins here. */
+  /** The device plug-ins; absent if there are no plug-ins here. */
   devicePlugins: Pick<DevicePlugins, 'grant'> | undefined;
   folders: OwnFolders;
   shownVolumes: ShownVolumes;
   logLinks: LogLinks;
   references(namespace: string, options?: { isLocal: boolean }): References;
-  /** Waits for a place: only a few sandboxes start at once, since that costs processor time. */
+  /** Runs a sandbox start with limited concurrency, since starts cost CPU time. */
   limitStarts<T>(start: () => Promise<T>): Promise<T>;
-  /** The images of the other nodes. */
+  /** The image exchange with the other nodes. */
   images: ImageExchange;
   workers: Neighbours;
-  /** The sandboxes and containers that the runtime has for this node, as they are now or a moment later. */
+  /** Lists the sandboxes and containers that the runtime has for this node, as of now or a moment later. */
   runtimeView(): Promise<RuntimeView>;
-  /** Decides if the node accepts a Pod that it has not begun yet; undefined if it does. */
+  /** Decides whether the node admits a Pod that it has not started yet; returns undefined if it does. */
   admit: Admit;
 }
 
 export interface Applicant {
   readonly pod: Pod;
-  /** The Pod's requests and ports count as taken. */
+  /** True once the Pod is admitted, so that its requests and ports count as taken. */
   isAdmitted: boolean;
 }
 
 export interface Decision extends Refusal {
-  /** The Pod does not fail yet, and asks again. */
+  /** True if the rejection is backed off: the Pod does not fail yet, and admission is retried. */
   isHeld: boolean;
 }
 
-/** Decides if the node takes a Pod; undefined if it does. */
+/** Decides whether the node admits a Pod; returns undefined if it does. */
 export type Admit = (applicant: Applicant) => Promise<Decision | undefined>;

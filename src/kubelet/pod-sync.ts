@@ -1,8 +1,8 @@
 /**
  * Reconciles the API, the static Pod files and the runtime: starts a worker for each new Pod, notifies the workers of
- * changes, and stops what belongs to no Pod. Removal needs proof: nothing is removed before a quorum has confirmed a list of
- * this node's Pods in the life of this process.
- * Read next: parts.ts (what is removed).
+ * changes, and stops what belongs to no Pod. Nothing is removed until a quorum has confirmed a list of this node's Pods
+ * during the lifetime of this process.
+ * Read next: leftovers.ts (what is removed).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -32,7 +32,7 @@ const POD_FAILED: ExpiringProblemKind = {
 /** Runtime events are hints and may be lost; a full resync runs at this interval. */
 const RESYNC_MS = 10_000;
 const RESYNC_RETRY_MS = 1000;
-/** Events of the runtime within this time cause one look. */
+/** Runtime events within this time are batched into one reconciliation. */
 const HINT_MS = 5;
 /** Static Pods wait this long for their state in the API, and then start without it. */
 const API_WAIT_MS = 2000;
@@ -40,7 +40,7 @@ const API_WAIT_MS = 2000;
 export interface PodSyncParts {
   kubelet: KubeletParts;
   workers: Workers;
-  /** The Pods of this node in the API, mirrors of static ones included. */
+  /** The Pods of this node in the API, including mirror Pods. */
   stored: Informer<Pod>;
   services: Informer<Service>;
   staticPods: StaticPods;
@@ -49,27 +49,27 @@ export interface PodSyncParts {
 }
 
 /**
- * The status of a static Pod, which continues that of its mirror. A Pod that ended with its machine begins again, since no
- * controller would replace it.
+ * The initial status of a static Pod, taken from its mirror Pod. A Pod that was terminated by a machine shutdown starts
+ * again, since no controller would replace it.
  */
 const statusOf = (mirror: Pod | undefined): Pick<Pod, 'status'> =>
   mirror?.status && mirror.status.reason !== SHUT_DOWN ? { status: mirror.status } : {};
 
 export class PodSync {
   readonly #parts: PodSyncParts;
-  /** Pods and Services have been listed once. */
+  /** True once Pods and Services have been listed. */
   #isListed = false;
   #stopped = false;
   #isGoingDown = false;
-  /** A linearizable list of our Pods was seen in this process's life. */
+  /** True once this process has seen a linearizable list of the node's Pods. */
   #isProven = false;
-  /** The addresses of the sandboxes that run on were taken over. */
+  /** True once the addresses of the sandboxes that kept running have been taken over. */
   #hasAddresses = false;
   readonly #addressesKnown = Promise.withResolvers<void>();
   readonly #loop: Loop;
   #isLooking = false;
   #unsubscribe: (() => void) | undefined;
-  /** Uids of Pods that begin when others have ended. */
+  /** The uids of Pods that wait for other Pods to terminate before they start. */
   readonly #waiting = new Set<string>();
 
   constructor(parts: PodSyncParts) {
@@ -97,7 +97,7 @@ export class PodSync {
     return this.#stopped;
   }
 
-  /** Resolves when a free address is really free. */
+  /** Resolves once the addresses of running sandboxes are reserved, so that a free address is really free. */
   get addressesKnown(): Promise<void> {
     return this.#addressesKnown.promise;
   }
@@ -110,7 +110,7 @@ export class PodSync {
     return this.#isGoingDown;
   }
 
-  /** No Pod begins any more. */
+  /** Stops starting new Pods, because the machine is shutting down. */
   goDown(): void {
     this.#isGoingDown = true;
   }
@@ -120,7 +120,7 @@ export class PodSync {
     return this.#isListed ? services.list() : [...(kubelet.config.presumedServices ?? [])];
   }
 
-  /** Begin to look, once it is known what the API has, or that it does not answer. */
+  /** Starts reconciling, once the API has been listed or is known not to respond. */
   async start(): Promise<void> {
     const { kubelet, stored, services, staticPods } = this.#parts;
     kubelet.engine = await kubelet.runtime.info();
@@ -129,8 +129,8 @@ export class PodSync {
     await Promise.race([listed, pause(kubelet.clock, API_WAIT_MS)]);
     if (this.#stopped) return;
     this.#unsubscribe = kubelet.runtime.onEvent(({ type }) => {
-      // The kubelet itself starts containers, so it knows of them.
-      // Several hints cause one look.
+      // Start events are ignored, because the kubelet starts containers itself. Other events are batched into one
+      // reconciliation.
       if (type !== 'containerStarted') this.#loop.soon(HINT_MS);
     });
     this.#loop.start(Infinity);
@@ -149,12 +149,15 @@ export class PodSync {
     this.#unsubscribe?.();
   }
 
-  /** The worker of this Pod has finished: a successor may wait for that. */
+  /** Called when a Pod's worker has finished, which a successor Pod may be waiting for. */
   gone(worker: PodWorker): void {
     if (isStatic(worker.pod) || this.#waiting.size > 0) this.look();
   }
 
-  /** Compare everything once: workers for new Pods, news for the others, an end for what no Pod explains. */
+  /**
+   * Schedules a full reconciliation, which starts workers for new Pods, updates the others, and removes what belongs to
+   * no Pod.
+   */
   look(): void {
     this.#loop.soon(this.#isLooking ? HINT_MS : 0);
   }
@@ -164,7 +167,7 @@ export class PodSync {
     return [...staticPods.list(), ...(this.#isListed ? stored.list().filter((pod) => !isMirror(pod)) : [])];
   }
 
-  /** A Pod of the API changed. */
+  /** Handles a change of a Pod in the API. */
   #changed(type: string, pod: Pod): void {
     const { kubelet, workers, staticPods } = this.#parts;
     const { uid = '', namespace = '', name = '' } = pod.metadata;
@@ -191,14 +194,14 @@ export class PodSync {
     for (const uid of this.#waiting) if (!uids.has(uid) || workers.has(uid)) this.#waiting.delete(uid);
     for (const worker of workers.values()) {
       if (uids.has(worker.uid)) continue;
-      // The Pod is gone from the API (deleted by force, or moved): a change we may trust only after a confirmed list.
+      // The Pod is missing from the API (force-deleted or moved). That is trusted only after a confirmed list.
       worker.observe(partOf(seen, worker.uid));
       if (this.#isProven && !worker.isGone) worker.end();
     }
     if (this.#isProven) leftovers.sweep(seen, own, () => void (this.#waiting.size > 0 && this.look()));
   }
 
-  /** Keep the addresses of what still runs, adopted or not, before any Pod is given one. */
+  /** Reserves the addresses of all running sandboxes, adopted or not, before any new Pod is given one. */
   #keepAddresses(seen: RuntimeView): void {
     if (this.#hasAddresses) return;
     for (const { podUid, ip, state } of seen.sandboxes)
@@ -214,7 +217,7 @@ export class PodSync {
       const worker = workers.get(uid);
       const part = partOf(seen, uid);
       if (worker) kubelet.metrics.pod('sync', () => worker.observe(part));
-      // A Pod that runs already is taken over, whatever others still run.
+      // A Pod that is already running is adopted, even if a predecessor is still running.
       else if (part.sandboxes.length > 0 || !this.#hasPredecessor(pod, others))
         this.#adopt(isStatic(pod) ? { ...pod, ...statusOf(staticPods.mirrorOf(pod)) } : pod, part);
     }
@@ -235,7 +238,7 @@ export class PodSync {
     return true;
   }
 
-  /** Adopts a Pod. It is not awaited: one Pod whose volumes hang must not hold up the others. */
+  /** Adopts a Pod. It is not awaited, because one Pod whose volumes hang must not block the others. */
   #adopt(pod: Pod, seen: RuntimeView): void {
     if (this.#isGoingDown) return;
     const { kubelet, workers, starts } = this.#parts;
@@ -253,7 +256,7 @@ export class PodSync {
       );
   }
 
-  /** The proof: a list without a resourceVersion is linearizable. */
+  /** Confirms the list of this node's Pods. A list without a resourceVersion is linearizable. */
   async #prove(): Promise<void> {
     const { kubelet, stored, staticPods } = this.#parts;
     while (!this.#isProven && !this.#stopped) {

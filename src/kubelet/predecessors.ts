@@ -1,6 +1,7 @@
 /**
- * Finds the Pods that must end before a Pod begins. A Pod that was deleted by force runs on for a moment, or for as long as its
- * engine hangs, and its successor may have the same volumes: two databases in one directory destroy it. Pure.
+ * Finds the Pods that must terminate before a Pod starts. A force-deleted Pod keeps running for a moment, or for as
+ * long as its engine hangs, and its successor may use the same volumes: two databases in one directory would destroy
+ * it. Pure.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isActive } from '#src/api/pod-state.ts';
@@ -9,13 +10,13 @@ import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
 export interface Others {
-  /** Pods that the API does not have any more, and that have not ended here. */
+  /** The Pods that no longer exist in the API, but have not terminated on this node. */
   left: Pod[];
-  /** Containers of unknown Pods, which were deleted while the node was away. */
+  /** The containers of unknown Pods, which were deleted while the node was down. */
   strangers: ContainerState[];
 }
 
-/** `listed`: the uids of the Pods that the API has. */
+/** Finds the deleted Pods that may still be running. `listed` holds the uids of the Pods in the API. */
 export function othersOf(
   seen: RuntimeView,
   listed: ReadonlySet<string>,
@@ -27,7 +28,7 @@ export function othersOf(
   };
 }
 
-/** The reason why the Pod has to wait, in words; undefined if it may begin. */
+/** A message that explains why the Pod has to wait; undefined if it may start. */
 export function predecessorOf(pod: Pod, { left, strangers }: Others): string | undefined {
   if (!isActive(pod)) return undefined;
   const claims = new Set(claimsOf(pod));

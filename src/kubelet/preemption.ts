@@ -10,17 +10,22 @@ import { isStatic } from './static-pods.ts';
 
 export const PREEMPTED = { reason: 'Preempting', message: 'Preempted in order to admit critical pod' };
 
-/** system-cluster-critical; such Pods stay, and static ones. */
+/**
+ * The priority of system-cluster-critical. Pods with at least this priority, like static Pods, are never preempted or
+ * evicted.
+ */
 export const CRITICAL_PRIORITY = 2_000_000_000;
 
-/** The cluster needs such Pods: the node takes them also when their requests do not fit. */
+/**
+ * Whether a Pod is critical. The cluster needs such Pods, so the node admits them even if their requests do not fit.
+ */
 export const isCritical = (pod: Pod): boolean => isStatic(pod) || (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
 
 const CLASSES = ['BestEffort', 'Burstable', 'Guaranteed'] as const;
 
 const needsOf = (pod: Pod): Amounts => ({ ...podRequests(pod), pods: 1 });
 
-/** Empty if the Pod fits, or would not fit even without all the others. */
+/** The Pods to preempt; empty if the Pod fits, or would not fit even without all the others. */
 export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod[] {
   let missing = missingFor(pod, node, others);
   const candidates = others.filter((other) => !isCritical(other));
@@ -38,7 +43,7 @@ export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod
       missing = without(missing, needsOf(best));
     }
   }
-  // A later one may free enough without an earlier one.
+  // Unnecessary choices are dropped, since a later choice may free enough without an earlier one.
   const ending = new Set(chosen);
   for (const one of chosen) {
     ending.delete(one);
@@ -65,7 +70,7 @@ function without(missing: Amounts, freed: Amounts): Amounts {
   return Object.fromEntries(left.filter(([, amount]) => amount > 0));
 }
 
-/** The Pod whose end leaves least to be found; undefined: none of them helps. */
+/** The Pod whose termination leaves the smallest shortfall; undefined if none of them helps. */
 function closest(pods: Pod[], missing: Amounts): Pod | undefined {
   let best: { pod: Pod; distance: number; size: number } | undefined;
   for (const pod of pods) {

@@ -1,4 +1,4 @@
-/** The logins of a Pod's imagePullSecrets for one image. Pure. */
+/** Finds the credentials for one image in a Pod's imagePullSecrets. Pure. */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { readImageReference, registryOf } from '#src/base/image-reference.ts';
@@ -25,11 +25,14 @@ function loginsInSecret({ data = {} }: Secret): [string, Login][] {
       return entriesOf((JSON.parse(text(data['.dockerconfigjson'])) as { auths?: unknown } | null)?.auths);
     return data['.dockercfg'] === undefined ? [] : entriesOf(JSON.parse(text(data['.dockercfg'])));
   } catch {
-    return []; // The Secret holds no Docker configuration: it gives no login, as in Kubernetes.
+    return []; // The Secret holds no Docker configuration, so it gives no credentials, as in Kubernetes.
   }
 }
 
-/** `auth` takes precedence, as in Kubernetes. If it cannot be read, the other fields are used. */
+/**
+ * The user name and password of an entry. `auth` takes precedence, as in Kubernetes; if it cannot be read, the other
+ * fields are used.
+ */
 function nameAndPassword({ auth, username, password }: Login): { username: string; password: string } | undefined {
   if (typeof auth === 'string' && auth !== '') {
     try {
@@ -37,14 +40,14 @@ function nameAndPassword({ auth, username, password }: Login): { username: strin
       const colon = plain.indexOf(':');
       if (colon > 0) return { username: plain.slice(0, colon), password: plain.slice(colon + 1) };
     } catch {
-      // No base64.
+      // `auth` is not valid base64.
     }
   }
   if (typeof username !== 'string' || username === '') return undefined;
   return { username, password: typeof password === 'string' ? password : '' };
 }
 
-/** `*` and `?` match characters of one part of the name. */
+/** Matches one label of a host name against a pattern with the wildcards `*` and `?`. */
 function isLike(part: string, pattern: string): boolean {
   if (!/[*?]/.test(pattern)) return part === pattern;
   const source = pattern
@@ -54,7 +57,10 @@ function isLike(part: string, pattern: string): boolean {
   return new RegExp(`^${source}$`).test(part);
 }
 
-/** `https://index.docker.io/v1/`, `registry.example.com/team`, `*.example.com`. */
+/**
+ * Whether a key in a Docker configuration applies to an image. Keys look like `https://index.docker.io/v1/`,
+ * `registry.example.com/team` or `*.example.com`.
+ */
 export function isForImage(key: string, image: string): boolean {
   const [host = '', ...path] = key
     .trim()
@@ -69,7 +75,7 @@ export function isForImage(key: string, image: string): boolean {
   return isHost && `${wanted.path}${wanted.version}/`.startsWith(path.join('/'));
 }
 
-/** The longest, which is the most exact, first. */
+/** The credentials that apply to an image, with the longest and therefore most specific key first. */
 export function credentialsFor(image: string, secrets: readonly Secret[]): RegistryCredentials[] {
   return secrets
     .flatMap((secret) => loginsInSecret(secret).map(([registry, login]) => ({ registry, login, secret })))
@@ -83,13 +89,13 @@ export function credentialsFor(image: string, secrets: readonly Secret[]): Regis
     });
 }
 
-/** The logins from the Secrets as they are now, and the names of the Secrets that do not exist. */
+/** Reads the current credentials from a Pod's pull Secrets, and the names of the Secrets that do not exist. */
 export async function pullLogins(
   pod: Pod,
   image: string,
   references: References,
 ): Promise<{ logins: RegistryCredentials[]; missing: string[] }> {
-  // Charts often render an entry without a name.
+  // Entries without a name, which charts often render, are skipped.
   const names = (pod.spec?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
   const secrets = await Promise.all(names.map((name) => references.secret(name)));
   const found = secrets.flatMap((secret) => secret ?? []);

@@ -1,4 +1,7 @@
-/** Gets an image for one Pod: from this node, from the cluster's loaded images, from a registry with the Pod's logins, or from another node. */
+/**
+ * Gets an image for one Pod: from this node, from the cluster's loaded images, from a registry with the Pod's
+ * credentials, or from another node.
+ */
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -21,7 +24,7 @@ const NO_LOGIN: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** A pull that takes longer is reported while it runs. */
+/** A pull that takes longer than this is reported while it is still running. */
 const PULL_REPORT_MS = 1000;
 
 export interface ImageWish {
@@ -29,17 +32,17 @@ export interface ImageWish {
   image: string;
   policy: 'Always' | 'IfNotPresent' | 'Never';
   references: References;
-  /** The container that this one follows after a restart. */
+  /** The previous container, if this one replaces it after a restart. */
   replaced?: { image: string; imageId: string } | undefined;
   event: (type: 'Normal' | 'Warning', reason: string, message: string) => void;
 }
 
-/** `engineImage`: the name under which the engine holds the image, if it is not the Pod's. */
+/** An image for a Pod. `engineImage` is its name in the engine, if that differs from the name in the Pod. */
 export type PodImage = EnsuredImage & { engineImage?: string };
 
 /**
- * Gets an image, from a registry if needed. The Event about a pull is recorded once it takes long, and at the latest when it
- * has happened.
+ * Gets an image, from a registry if needed. The Event about a pull is recorded as soon as the pull turns out to be
+ * slow, and at the latest when it has finished.
  */
 export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<PodImage> {
   const { runtime, clock } = kubelet;
@@ -54,13 +57,13 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
     isReported = true;
   };
   const timer = policy === 'Never' ? undefined : clock.after(PULL_REPORT_MS, report);
-  // Logins are requested only if they are needed, since a program is started for them.
+  // Credentials are requested only if they are needed, since that starts a provider program.
   const mayUseLogin = policy !== 'Never' || there === 'private';
   const credentials: RegistryCredentials[] = [];
   try {
     if (mayUseLogin) {
       const { logins, missing } = await pullLogins(wish.pod, image, wish.references);
-      // Reason and words are those of Kubernetes.
+      // The reason and the message are those of Kubernetes.
       const warning = `Unable to retrieve some image pull secrets (${missing.join(', ')}); attempting to pull the image may not succeed.`;
       if (missing.length > 0) event('Warning', 'FailedToRetrieveImagePullSecret', warning);
       credentials.push(...logins);
@@ -92,9 +95,10 @@ async function useLoaded({ images, runtime }: KubeletParts, loaded: LoadedImage)
 }
 
 /**
- * Finds the image after a pull has failed, or throws that error. A response from the registry is final: it may have denied this Pod
- * access. While the registry is away, nothing says what a tag means now. So the policy Always, which asks for just that, is met only by a
- * digest, a loaded image, or the image that the container ran before.
+ * Finds the image elsewhere after a pull has failed, or throws that error. A response from the registry is final,
+ * because it may have denied this Pod access. While the registry is unreachable, the current meaning of a tag is
+ * unknown. So the policy Always, which asks for exactly that, is satisfied only by a digest, a loaded image, or the
+ * image that the container ran before.
  */
 async function withoutRegistry(
   kubelet: KubeletParts,
@@ -108,7 +112,7 @@ async function withoutRegistry(
   const loaded = await findLoaded(kubelet, wish, true);
   if (loaded !== undefined && (isAway || policy !== 'Always')) return await useLoaded(kubelet, loaded);
   const present = (name: string): Promise<EnsuredImage | undefined> =>
-    runtime.ensureImage(name, 'Never', credentials).catch(() => undefined); // The error of the pull is reported.
+    runtime.ensureImage(name, 'Never', credentials).catch(() => undefined); // If this fails too, the error of the pull is reported.
   const isPinned = image.includes('@');
   if (policy === 'Always') {
     const here = await present(image);
@@ -134,9 +138,9 @@ async function withoutRegistry(
 }
 
 /**
- * Looks for an image that is present. An image that all Pods may use needs no login, so neither the API nor a program has to
- * answer. For a private image the Secrets that this node knows suffice, so that a container starts again while there is no
- * quorum.
+ * Looks for an image that is already present. An image that all Pods may use needs no credentials, so neither the API
+ * nor a provider program has to respond. For a private image the locally cached Secrets suffice, so that a container
+ * can restart while there is no quorum.
  */
 async function ifHere(
   kubelet: KubeletParts,
@@ -148,15 +152,17 @@ async function ifHere(
   const ask = async (logins: RegistryCredentials[]): Promise<EnsuredImage | 'private' | undefined> =>
     await kubelet.runtime
       .ensureImage(image, 'Never', logins)
-      .catch((error: unknown) => (isFault(error, 'RUNTIME_IMAGE_PRIVATE') ? 'private' : undefined)); // Asked again, with logins.
+      .catch((error: unknown) => (isFault(error, 'RUNTIME_IMAGE_PRIVATE') ? 'private' : undefined)); // A private image is tried again with credentials.
   const there = await ask([]);
   if (there !== 'private' || !hasSecrets) return there;
   const local = kubelet.references(pod.metadata.namespace ?? '', { isLocal: true });
-  const known = await pullLogins(pod, image, local).catch(() => undefined); // With a quorum the Secrets are read again.
+  const known = await pullLogins(pod, image, local).catch(() => undefined); // If this fails, the Secrets are read again later with a quorum.
   return known === undefined || known.logins.length === 0 ? there : await ask(known.logins);
 }
 
-/** The logins from the node's own programs. If a program fails, the pull is tried without its login. */
+/**
+ * The credentials from the node's credential providers. If a provider fails, the pull is tried without its credentials.
+ */
 async function loginsOf(kubelet: KubeletParts, { pod, image, event }: ImageWish): Promise<RegistryCredentials[]> {
   const { config, log, client, clock } = kubelet;
   const { namespace = '' } = pod.metadata;

@@ -3,7 +3,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ContainerState, Runtime, SandboxState } from '#src/base/ports/runtime.ts';
 
 export interface RuntimeView {
-  /** Monotonic ms when the lists were begun: what a worker learned since is newer than they are. */
+  /** When the listing began, in monotonic ms. Anything that a worker has learned since is newer than the listing. */
   takenAtMs: number;
   sandboxes: SandboxState[];
   containers: ContainerState[];
@@ -20,7 +20,10 @@ export async function lookAtRuntime(
   return { takenAtMs, sandboxes: sandboxes.filter(isShown), containers: containers.filter(isShown) };
 }
 
-/** Sandboxes that were removed behind the back of this node (`docker rm -f`), and left containers that may run. */
+/**
+ * The sandboxes that were removed without this node's knowledge (`docker rm -f`), and left containers that may still
+ * run.
+ */
 export function lostSandboxes({ sandboxes, containers }: RuntimeView): Pick<SandboxState, 'id' | 'podUid'>[] {
   const known = new Set(sandboxes.map(({ id }) => id));
   const lost = new Map<string, Pick<SandboxState, 'id' | 'podUid'>>();

@@ -1,6 +1,6 @@
 /**
- * Answers requests over the links between nodes: streams into this node's containers, measurements, and the pages of the kubelet's
- * HTTP server.
+ * Serves requests over the links between nodes: streams into this node's containers, measurements, and the pages of the
+ * kubelet's HTTP server.
  */
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { KubeletConfig } from './config.ts';
@@ -67,7 +67,10 @@ export function serveKubelet(options: {
 
 const seconds = (ms: number): string => `${ms / 1000}s`;
 
-/** The settings of this kubelet by the names of Kubernetes' KubeletConfiguration (v1beta1), as far as they are the same. Pure. */
+/**
+ * This kubelet's settings as a Kubernetes KubeletConfiguration (v1beta1), as far as they have an equivalent there.
+ * Pure.
+ */
 export function settingsOf(config: KubeletConfig, port: number | undefined): object {
   return {
     kind: 'KubeletConfiguration',
@@ -89,7 +92,7 @@ interface NodePathAnswer {
   body: string;
 }
 
-/** The length that a URL may have. */
+/** The request schema, which limits the path to the usual length of a URL. */
 const PATH = { path: isText(8192) };
 
 const NODE_PATHS = [
@@ -105,17 +108,17 @@ const NODE_PATHS = [
 ];
 
 /**
- * The pages of a kubelet, answered over the links between nodes: to its own HTTP server and to `nodes/NAME/proxy/…` of the API,
- * which ask who may read them (apiserver/kubelet/kubelet-server.ts).
+ * Serves the kubelet's HTTP pages over the links between nodes, for its own HTTP server and for `nodes/NAME/proxy/…` of
+ * the API. Those two authorize the request (apiserver/kubelet/kubelet-server.ts).
  */
 export function serveNodePaths(options: {
   peers: Peers;
   pods: () => Pod[];
-  /** Answers the paths with measurements (stats/stats.ts). */
+  /** Serves the paths with measurements (stats/stats.ts). */
   stats?: (path: string) => Promise<{ type: string; body: string } | undefined>;
-  /** Prometheus' text, by path. */
+  /** The pages in Prometheus' text format, keyed by path. */
   texts?: Record<string, () => Promise<string>>;
-  /** The settings by their names in Kubernetes' KubeletConfiguration. */
+  /** Returns the settings as a Kubernetes KubeletConfiguration. */
   settings?: () => object;
 }): void {
   options.peers.onRequest('kubelet.path', async (_from, payload): Promise<NodePathAnswer> => {
@@ -148,18 +151,19 @@ function json(value: object): NodePathAnswer {
   return { status: 200, contentType: 'application/json', body: JSON.stringify(value) };
 }
 
-/** Connections of all Pods at once. */
+/** The maximum number of concurrent connections to all Pods. */
 const CONNECTIONS_MAX = 4096;
 
 /**
- * `kubelet.dial`: a TCP connection into a Pod of this node, for port-forward and the proxy of the API server. The stream is the
- * connection: its bytes, its half closes. If the Pod cannot be dialled, the call is refused before the stream opens.
+ * Serves `kubelet.dial`, a TCP connection into a Pod of this node, for port-forward and the API server's proxy. The
+ * stream carries the connection's bytes and half-closes. If the Pod cannot be dialled, the call is rejected before the
+ * stream opens.
  */
 export function serveDials(options: {
   peers: Peers;
   runtime: Runtime;
   workerOf: (namespace: string, name: string) => Pick<PodWorker, 'uid' | 'sandboxId'> | undefined;
-  /** Absent: agents get no connection. */
+  /** Authorizes connections from agents; if absent, agents get no connection. */
   refusalOfAgent?: KubeletParts['config']['refusalOfDial'];
 }): void {
   let open = 0;
@@ -179,7 +183,8 @@ export function serveDials(options: {
       const done = { heard: false };
       stream.onClose(() => {
         open -= 1;
-        // A connection that both sides have ended closes by itself: the last bytes are still being written.
+        // A connection that both sides have ended is not cancelled: it closes by itself once its last bytes are
+        // written.
         if (!done.heard) connection.output.cancel();
       });
       void copyIn(stream, connection);
@@ -213,7 +218,7 @@ async function copyIn(stream: ByteStream, connection: DialedConnection): Promise
       await connection.write(chunk);
     connection.end();
   } catch {
-    connection.output.cancel(); // The other side of the stream is gone.
+    connection.output.cancel(); // The other end of the stream has disconnected.
   }
 }
 
@@ -230,9 +235,9 @@ async function copyOut(stream: ByteStream, connection: DialedConnection, done: {
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
- * Serves what API servers of other nodes ask of this node's containers: logs and exec, over bulk streams. Logs are raw bytes. exec
- * speaks the remote command protocol: length frames of a channel byte and a payload (0 stdin, 1 stdout, 2 stderr, 3 the final
- * Status, 4 resize, 255 close of a channel).
+ * Serves the logs and exec requests of other nodes' API servers for this node's containers, over bulk streams. Logs are
+ * raw bytes. exec uses the remote command protocol: length-prefixed frames of a channel byte and a payload (0 stdin, 1
+ * stdout, 2 stderr, 3 the final Status, 4 resize, 255 close of a channel).
  */
 export function serveStreams(options: {
   peers: Peers;
@@ -298,7 +303,8 @@ export function serveStreams(options: {
     const session = header.attach
       ? await runtime.attach(current.id, terminal)
       : await runtime.exec(current.id, { ...terminal, command: header.command });
-    // As in Kubernetes, a command such as a migration survives the loss of its client. One with a terminal is hung up.
+    // As in Kubernetes, a command such as a migration survives the loss of its client. A command with a terminal is
+    // hung up.
     stream.onClose(() => (session.detach && !header.tty ? session.detach() : session.cancel()));
     void readInput(stream, session);
     void pump(stream, () => runSession(stream, session, header.attach));
@@ -314,7 +320,10 @@ export function serveStreams(options: {
   );
 }
 
-/** A failure in the middle of a stream is reported to its reader, which is gone or will see the end. */
+/**
+ * Runs the work for a stream and ends it. A failure in the middle is reported to the stream's reader, which has either
+ * disconnected or will see the end.
+ */
 async function pump(stream: ByteStream, work: () => Promise<void>): Promise<void> {
   try {
     await work();
@@ -335,7 +344,7 @@ async function runSession(stream: ByteStream, session: ExecSession, attach: bool
   await session.output.pump((chunk, name) => stream.write(frame(name === 'stdout' ? 1 : 2, chunk)));
   let status: object;
   try {
-    // A client that attached has watched the container: the Pod's status shows how it exited.
+    // An attach session always reports success; the Pod's status shows how the container exited.
     const exitCode = attach ? 0 : (await session.exited).exitCode;
     status =
       exitCode === 0
@@ -376,7 +385,7 @@ async function readInput(stream: ByteStream, session: ExecSession): Promise<void
     }
     session.closeStdin();
   } catch {
-    // The client is gone: `onClose` of the stream has ended the session.
+    // The client has disconnected, and the stream's `onClose` has ended the session.
     session.closeStdin();
   }
 }

@@ -1,4 +1,4 @@
-/** Callers that want the same answer at once share one call: each gets an answer whose call began after the caller had asked. */
+/** Coalesces concurrent calls into one. Each caller gets the result of a call that began after its own request. */
 
 export function sharedCall<T>(ask: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> | undefined;
@@ -9,7 +9,7 @@ export function sharedCall<T>(ask: () => Promise<T>): () => Promise<T> {
     const asked = ask();
     const over = asked.then(
       () => undefined,
-      () => undefined, // The callers get the error.
+      () => undefined, // The error is reported to the callers.
     );
     running = over;
     void over.then(() => {

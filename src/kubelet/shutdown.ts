@@ -1,7 +1,8 @@
 /**
- * The machine is going down, and its kubelet hands over: first the traffic, then the Pods, then their volumes. Critical Pods follow
- * when the others are done (KEP-2000), since a CSI driver among them has to unmount those volumes. Each step waits until the API has its
- * result: other nodes would otherwise learn it only from this node's silence.
+ * Graceful node shutdown. When the machine is going down, the kubelet hands over first the traffic, then the Pods, then
+ * their volumes. Critical Pods follow when the others are done (KEP-2000), since a CSI driver among them has to unmount
+ * those volumes. Each step waits until the API has its result, because other nodes would otherwise learn it only when
+ * this node stops responding.
  */
 import { controllerOf } from '#src/api/object.ts';
 import { isEnding, isReady } from '#src/api/pod-state.ts';
@@ -12,22 +13,28 @@ import type { PodWorker } from './pod/pod-worker.ts';
 import { CRITICAL_PRIORITY } from './preemption.ts';
 import { isStatic } from './static-pods.ts';
 
-/** All steps together. Leadership and the rest of the node take up to 22 s more, and systemd waits for 90 s. */
+/**
+ * The time limit for all steps together. The leadership transfer and the rest of the node take up to 22 s more, and
+ * systemd waits for 90 s.
+ */
 export const SHUTDOWN_MS_MAX = 67_000;
-/** The longest grace period of Pods of ordinary priority, then of critical ones. */
+/** The longest grace period for Pods of ordinary priority; `CRITICAL_MS` is that for critical Pods. */
 const ORDINARY_MS = 40_000;
 const CRITICAL_MS = 20_000;
-/** Without a quorum, as when all machines shut down, nothing is written. The Pods must still have time to end. */
+/**
+ * How long to wait for the API to record that Pods are not ready. Without a quorum, as when all machines shut down,
+ * nothing can be written, and the Pods must still have time to terminate.
+ */
 const WITHDRAW_MS_MAX = 4000;
-/** The time in which the endpoints and the rules of all nodes follow a Pod's status. */
+/** The time that endpoints and the rules of all nodes need to follow a Pod's status. */
 const ROUTES_MS = 1000;
-/** A container that is killed at the end of its grace period is seen to have ended within this time. */
+/** The time within which the exit of a container that is killed at the end of its grace period is observed. */
 const KILLED_MS = 3000;
-/** The last report gets at least the first of these times, and at most the second. */
+/** The minimum and maximum time allowed for the last status report. */
 const REPORT_MS_MIN = 4000;
 const REPORT_MS_MAX = 20_000;
 const POLL_MS = 50;
-/** The reason in a Pod's status. */
+/** The status reason of a Pod that was terminated by a machine shutdown. */
 export const SHUT_DOWN = 'Terminated';
 
 const ENDING = {
@@ -43,7 +50,10 @@ interface ShutdownParts {
   keeper: Pick<NodeKeeper, 'update'>;
 }
 
-/** A Pod without a controller stays as it is, and runs again when the machine is back. */
+/**
+ * Whether a Pod is terminated at shutdown. A Pod without a controller is left as it is, and runs again when the machine
+ * is back.
+ */
 const isReplaced = ({ pod }: PodWorker): boolean => controllerOf(pod) !== undefined || isStatic(pod) || isEnding(pod);
 const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
 
@@ -64,7 +74,7 @@ export async function shutDown(parts: ShutdownParts): Promise<void> {
 
 class Shutdown {
   readonly #parts: ShutdownParts;
-  /** Monotonic. */
+  /** The deadline of the whole shutdown, in monotonic ms. */
   readonly #deadlineMs: number;
 
   constructor(parts: ShutdownParts) {
@@ -72,7 +82,7 @@ class Shutdown {
     this.#deadlineMs = parts.kubelet.clock.monotonicMs() + SHUTDOWN_MS_MAX;
   }
 
-  /** Takes the node out of load balancers and these Pods out of their Services, while they still answer. */
+  /** Removes the node from load balancers and these Pods from their Services, while they can still respond. */
   async withdraw(group: readonly PodWorker[]): Promise<void> {
     const hasTraffic = group.some(({ pod }) => isReady(pod));
     for (const worker of group) worker.withdraw();
@@ -81,8 +91,8 @@ class Shutdown {
   }
 
   /**
-   * Ends the Pods that others replace, and waits until their volumes are unmounted. An unmount writes all cached data, so it may take
-   * all the time but `keptMs`, which later steps need.
+   * Terminates the Pods that will be replaced, and waits until their volumes are unmounted. An unmount flushes all
+   * cached data, so it may use all remaining time except `keptMs`, which later steps need.
    */
   async end(all: readonly PodWorker[], { graceMs, keptMs }: { graceMs: number; keptMs: number }): Promise<void> {
     const { kubelet, workers, sync } = this.#parts;
@@ -91,12 +101,12 @@ class Shutdown {
     const graceMsMax = Math.min(graceMs, leftMs());
     await this.#until(graceMsMax + KILLED_MS, () => {
       const running = group.filter(({ isOver }) => !isOver);
-      // A Pod cannot be ended between two sandboxes, so this is repeated.
+      // A Pod cannot be terminated between two sandboxes, so this is repeated.
       for (const { pod, ending } of running)
         ending.endEarly(ENDING, Math.min(Number(pod.spec?.terminationGracePeriodSeconds ?? 30), graceMsMax / 1000));
       return running.length === 0;
     });
-    // This unmounts the volumes of Pods that had no sandbox yet.
+    // A reconciliation unmounts the volumes of Pods that had no sandbox yet.
     sync.look();
     const isReleased = ({ uid, pod }: PodWorker): boolean =>
       kubelet.csi?.mounts().some(({ podUid }) => podUid === uid) !== true &&
@@ -114,7 +124,7 @@ class Shutdown {
     this.#parts.kubelet.log.warn('the API did not take the last statuses; pods move when this node counts as lost');
   }
 
-  /** Returns true when the API has the present status of the Node and of all Pods. */
+  /** Returns true once the API has the current status of the Node and of all Pods. */
   async #report(limitMs: number): Promise<boolean> {
     const { kubelet, keeper } = this.#parts;
     let isWritten = false;
@@ -122,7 +132,7 @@ class Shutdown {
     return await this.#until(limitMs, () => isWritten && kubelet.statusWriter.isIdle());
   }
 
-  /** Returns false if the limit or the deadline came first. */
+  /** Waits for a condition. Returns false if the limit or the deadline came first. */
   async #until(limitMs: number, isDone: () => boolean): Promise<boolean> {
     const { clock } = this.#parts.kubelet;
     const endMs = Math.min(clock.monotonicMs() + limitMs, this.#deadlineMs);

@@ -1,11 +1,14 @@
 /**
- * Only a few sandboxes and containers start at once, since each start costs processor time. A start that hangs gives up its
- * place.
+ * Limits how many sandboxes and containers start at once, since each start costs CPU time. A start that hangs gives up
+ * its slot.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 
 const AT_ONCE_MAX = 4;
-/** A start that takes longer waits for something else than the processor: a disk, a network, an engine that hangs. */
+/**
+ * How long a start may hold its slot. One that takes longer is waiting for something other than the CPU: a disk, a
+ * network, or an engine that hangs.
+ */
 export const PLACE_MS = 10_000;
 
 export function createStartLimit(clock: Clock): <T>(start: () => Promise<T>) => Promise<T> {

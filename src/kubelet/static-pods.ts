@@ -1,6 +1,6 @@
 /**
- * Pods of files on the node, which run whatever the API says. Each has a mirror in the API, so that it is seen there:
- * deleting the mirror changes nothing, removing the file ends the Pod.
+ * Static Pods: Pods that are defined by files on the node and run regardless of the API server. Each has a mirror Pod
+ * that makes it visible in the API. Deleting the mirror Pod has no effect; removing the file stops the Pod.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
@@ -38,22 +38,24 @@ export interface PodFile {
 }
 
 export const isMirror = ({ metadata }: Pod): boolean => metadata.annotations?.[MIRROR_ANNOTATION] !== undefined;
-/** Any Pod of the API may carry the annotation, too; but those have a revision. */
+/**
+ * Returns true for a static Pod. A Pod from the API can carry the same annotation, but it always has a resourceVersion.
+ */
 export const isStatic = ({ metadata }: Pod): boolean =>
   metadata.annotations?.[SOURCE] === 'file' && metadata.resourceVersion === undefined;
 
 export interface StaticPods {
   start(): void;
   stop(): void;
-  /** Resolves when the files have been read once: before that no Pod is known to be gone. */
+  /** Resolves when the manifest files have been read once. Until then, no static Pod can be assumed to be deleted. */
   readonly read: Promise<void>;
   list(): Pod[];
-  /** Called when a mirror has changed. */
+  /** Called when a mirror Pod has changed. */
   mirrorChanged(): void;
   mirrorOf(pod: Pod): Pod | undefined;
 }
 
-/** Pure. Faults are sentences. */
+/** Converts the content of a manifest file into a static Pod, or returns an error message if it is invalid. Pure. */
 export function staticPodOf(object: unknown, nodeName: string): Pod | string {
   const given = structuredClone(object) as Partial<Pod> | null;
   if (typeof given !== 'object' || given === null || given.kind !== 'Pod' || given.apiVersion !== 'v1')
@@ -78,7 +80,7 @@ export function staticPodOf(object: unknown, nodeName: string): Pod | string {
   delete pod.status;
   delete pod.metadata.resourceVersion;
   try {
-    // The Pod runs whatever the taints of its node say, so its mirror is not to be evicted.
+    // A static Pod runs regardless of its node's taints, so its mirror Pod must not be evicted.
     if (pod.spec) pod.spec.tolerations = [...(pod.spec.tolerations ?? []), { operator: 'Exists', effect: 'NoExecute' }];
     applyDefaults(kind, pod);
     const [cause] = validateCreate(kind, pod);
@@ -104,7 +106,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
   const { clock, log, nodeName, files } = options;
   const mirrors = createMirrors(options);
   const first = Promise.withResolvers<void>();
-  /** The Pods by the name of their file. */
+  /** The static Pods, keyed by file name. */
   let known = new Map<string, Pod>();
   let reported = '';
 
@@ -113,7 +115,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
     const problems: string[] = [];
     for (const { name, object, error } of await read()) {
       const pod = error ?? staticPodOf(object, nodeName);
-      // The file may just be written, and be incomplete: the Pod of its earlier content continues.
+      // An invalid file may be only partly written, so the Pod from its previous content keeps running.
       const kept = typeof pod === 'string' ? known.get(name) : pod;
       if (typeof pod === 'string') problems.push(`${name}: ${pod}`);
       if (kept) next.set(name, kept);
@@ -159,26 +161,31 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
 }
 
 interface Mirrors {
-  /** Makes the mirrors of these Pods, or of those of the last call, and removes all others. */
+  /** Creates mirror Pods for `pods` (by default, the Pods of the previous call) and deletes all other mirror Pods. */
   sync(pods?: readonly Pod[]): Promise<void>;
   of(pod: Pod): Pod | undefined;
   stop(): void;
 }
 
 function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirrors {
-  /** Undefined until the files have been read. */
+  /** The static Pods that need a mirror Pod; undefined until the files have been read. */
   let wanted: readonly Pod[] | undefined;
   let syncing = false;
   let again = false;
   let stopped = false;
 
-  /** The mirror of the file's present content; that of an earlier content has the same name. */
+  /**
+   * Finds the mirror Pod by the hash of the file's current content, because an outdated mirror Pod has the same name.
+   */
   const of = ({ metadata }: Pod): Pod | undefined =>
     stored().find(
       (one) => isMirror(one) && one.metadata.annotations?.[MIRROR_ANNOTATION] === metadata.annotations?.[HASH],
     );
 
-  /** A mirror that is refused, for example since its namespace is missing, holds up no other. */
+  /**
+   * Only logs the error, so that one rejected mirror Pod (for example, in a missing namespace) does not block the
+   * others.
+   */
   function reportLater(error: unknown): void {
     if (!isApiError(error, 'AlreadyExists'))
       log.debug('the mirror of a static pod waits for the API', { error: messageOf(error) });

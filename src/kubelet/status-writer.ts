@@ -1,6 +1,7 @@
 /**
- * Pod statuses go to the API in waves, many in one batch, the newest of each Pod only (background writes stay few). One that reports a
- * restarted container is written even if the container has ended since: a watcher sees each new count with a container that runs.
+ * Writes Pod statuses to the API in batches, with only the newest status of each Pod, to limit background writes. A
+ * status that reports a container restart is written even if the container has exited since, so that watchers see each
+ * new restart count with a running container.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -15,12 +16,15 @@ const RETRY_MS = 500;
 const BATCH_MAX = 100;
 
 export interface StatusWriter {
-  /** The newest status of this Pod; `pod` carries metadata and the whole status. `isRestart`: it is written before newer ones. */
+  /**
+   * Queues the newest status of a Pod; `pod` carries the metadata and the complete status. With `isRestart`, this
+   * status is written before newer ones instead of being replaced by them.
+   */
   write(pod: Pod, isRestart?: boolean): void;
-  /** Resolves when the API has answered the newest status of this Pod, or the writer has stopped. */
+  /** Resolves when the API server has responded to the write of this Pod's newest status, or the writer has stopped. */
   written(podUid: string): Promise<void>;
   forget(podUid: string): void;
-  /** Returns true if the API has answered for all statuses. */
+  /** Returns true if no status is queued or being written. */
   isIdle(): boolean;
   stop(): void;
 }
@@ -28,14 +32,14 @@ export interface StatusWriter {
 interface Waiting {
   newest: Pod;
   isRestart: boolean;
-  /** The last restart before it. */
+  /** The last unwritten restart status that precedes `newest`. */
   restart: Pod | undefined;
 }
 
 export function createStatusWriter(options: { client: Client; clock: Clock; log: Log }): StatusWriter {
   const { client, clock, log } = options;
   const waiting = new Map<string, Waiting>();
-  /** The Pods of the wave that is being written. */
+  /** The uids of the Pods in the batch that is being written. */
   const inFlight = new Set<string>();
   const waiters = new Set<{ podUid: string; resolve: () => void }>();
   let timer: Timer | undefined;
@@ -69,7 +73,7 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
       const results = await client.batch(writes);
       for (const [i, result] of results.entries()) {
         const pod = wave[i];
-        // The Pod is gone, or another one has its name: the status is of no use.
+        // If the Pod was deleted, or replaced by another Pod of the same name, its status is dropped.
         if (
           result.ok ||
           !pod ||
@@ -103,7 +107,7 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
     }
   }
 
-  /** Unless a newer one came meanwhile. */
+  /** Queues a status again, unless a newer status has been queued meanwhile. */
   function retry(pod: Pod): void {
     const uid = pod.metadata.uid ?? '';
     if (!waiting.has(uid)) waiting.set(uid, { newest: pod, isRestart: false, restart: undefined });
@@ -111,7 +115,8 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
 
   return {
     write(pod, isRestart = false) {
-      // The status is ours alone: it is bound to the Pod's uid, not to the revision we happen to know.
+      // Only this kubelet writes the status, so the precondition is the Pod's uid and not the resourceVersion that we
+      // last saw.
       const { resourceVersion: _, ...metadata } = pod.metadata;
       const uid = pod.metadata.uid ?? '';
       const before = waiting.get(uid);

@@ -1,7 +1,7 @@
 /**
- * Runs one short container for the node's self-test. It gets its sandbox, address and resolver as a Pod does, but no API object
- * describes it, so the rest of the kubelet must not see it. If the node dies meanwhile, its next life removes the container as
- * that of a deleted Pod.
+ * Runs one short-lived container for the node's self-test. The container gets a sandbox, an address and a DNS resolver
+ * like a Pod, but it has no API object, so it must be hidden from the rest of the kubelet. If the node crashes
+ * meanwhile, it removes the container after the restart, as it would for a deleted Pod.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
@@ -19,10 +19,10 @@ const RUN_MS_MAX = 30_000;
 const OUTPUT_BYTES_MAX = 2000;
 
 export interface TestContainerRequest {
-  /** It must be present. */
+  /** The image to run, which must already be on the node. */
   image: string;
   command: string[];
-  /** The kubelet's own data plane connects only Pods that the API has. */
+  /** The data plane for the test container. The kubelet's own data plane connects only Pods that exist in the API. */
   network: Pick<Dataplane, 'attachPod' | 'detachPod'>;
 }
 
@@ -35,7 +35,7 @@ export interface TestContainer {
   /** Resolves when the container has ended and is removed. One call at a time. Faults: those of the runtime, KUBELET_NO_ADDRESS. */
   run(request: TestContainerRequest): Promise<TestContainerOutcome>;
   isHidden: (podUid: string) => boolean;
-  /** Ends a run early, and resolves when its container is removed. No other one starts. */
+  /** Aborts the current run and resolves when its container has been removed. No further run can start. */
   stop(): Promise<void>;
 }
 
@@ -48,7 +48,9 @@ export function createTestContainer(parts: {
   addressesKnown: () => Promise<void>;
 }): TestContainer {
   const { runtime } = parts;
-  /** It stays hidden after its run, since a view that was taken earlier may still have it. */
+  /**
+   * The uid of the test Pod. It stays hidden after the run, because an earlier runtime listing may still contain it.
+   */
   let hiddenUid: string | undefined;
   let running: Promise<unknown> | undefined;
   let isStopped = false;
@@ -93,7 +95,7 @@ export function createTestContainer(parts: {
       handler: undefined,
       labels,
     });
-    /** In the order of their creation. */
+    /** The cleanup functions, in the order in which their resources were created. */
     const removals: (() => Promise<void>)[] = [() => Promise.resolve(addresses.release(podUid))];
     hiddenUid = podUid;
     let isCreated = false;
@@ -126,7 +128,8 @@ export function createTestContainer(parts: {
       return { exitCode: await exitCodeOf(id), output: await outputOf(id) };
     } finally {
       const isRemoved = await removeAll(removals);
-      // A call that timed out may have created something all the same. The kubelet removes what it sees of an unknown Pod.
+      // A call that timed out may still have created something. Unhiding the uid lets the kubelet remove the leftovers
+      // as an unknown Pod.
       if (!isRemoved || !isCreated) hiddenUid = undefined;
     }
   }
@@ -147,7 +150,7 @@ export function createTestContainer(parts: {
   };
 }
 
-/** The last first. Returns false if one failed. */
+/** Runs the cleanup functions in reverse order. Returns false if one fails. */
 async function removeAll(removals: readonly (() => Promise<void>)[]): Promise<boolean> {
   try {
     for (const remove of removals.toReversed()) await remove();

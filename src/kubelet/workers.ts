@@ -1,4 +1,6 @@
-/** The workers of a node's Pods, by uid, and what the other parts of the kubelet ask of all of them. */
+/**
+ * The workers of a node's Pods, keyed by uid, with the queries that the rest of the kubelet runs across all of them.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Claimed } from './parts.ts';
@@ -8,7 +10,7 @@ import { podsToPreempt, PREEMPTED } from './preemption.ts';
 import { isStatic } from './static-pods.ts';
 import type { MeasuredPod } from './stats/disk-meter.ts';
 
-/** Kubernetes' default. */
+/** Kubernetes' default termination grace period. */
 const GRACE_SECONDS = 30;
 
 export class Workers extends Map<string, PodWorker> {
@@ -19,7 +21,9 @@ export class Workers extends Map<string, PodWorker> {
     this.#onGone.push(handle);
   }
 
-  /** The Pod has left this node, and nothing of it is here any more. */
+  /**
+   * Removes the worker of a Pod that has been completely cleaned up on this node, and notifies the `onGone` handlers.
+   */
   gone(worker: PodWorker): void {
     this.delete(worker.uid);
     for (const handle of this.#onGone) handle(worker);
@@ -37,12 +41,12 @@ export class Workers extends Map<string, PodWorker> {
     return this.all().map(({ pod, volumePaths }) => ({ pod, volumePaths }));
   }
 
-  /** Pods whose requests and ports count against those of new ones. */
+  /** Returns the admitted Pods, whose resource requests and ports count when a new Pod is admitted. */
   admitted(): Pod[] {
     return this.all().flatMap((worker) => (worker.takesRoom ? [worker.pod] : []));
   }
 
-  /** Ends Pods in whose place a critical one was taken. */
+  /** Preempts Pods to free resources for a critical Pod that was admitted. */
   makeRoom(pod: Pod, node: Node): void {
     const staying = this.all().filter(
       ({ uid, takesRoom, isEnding }) => uid !== pod.metadata.uid && takesRoom && !isEnding,
@@ -71,8 +75,8 @@ export class Workers extends Map<string, PodWorker> {
   }
 
   /**
-   * Returns true if a static Pod of this name still runs from an earlier content of its file: it may have the same ports and
-   * directories.
+   * Returns true if a static Pod of this name is still running from an earlier version of its file. That Pod may use
+   * the same ports and directories.
    */
   hasFormerFile({ metadata }: Pod): boolean {
     const { namespace = '', name = '' } = metadata;

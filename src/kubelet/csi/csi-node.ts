@@ -1,4 +1,4 @@
-/** Shows the CSI drivers of this node to the cluster: in its CSINode, and in labels and an annotation of its Node. */
+/** Publishes this node's CSI drivers to the cluster: in its CSINode, and in labels and an annotation of its Node. */
 import { isApiError } from '#src/api/api-error.ts';
 import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -10,7 +10,7 @@ import type { Registered } from './driver-facts.ts';
 
 const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
 
-/** Undefined: the node has none. */
+/** Reads the node's CSINode; undefined if it has none. */
 export async function readCsiNode(client: Client, nodeName: string): Promise<CSINode | undefined> {
   return await client.get<CSINode>(CSI_NODES, nodeName).catch((error: unknown) => {
     if (isApiError(error, 'NotFound')) return undefined;
@@ -28,7 +28,10 @@ export async function writeNode(client: Client, nodeName: string, drivers: reado
   await client.patch(NODES, nodeName, { type: 'merge', body: { metadata: { labels, annotations } } });
 }
 
-/** `isComplete`: drivers that are not among these are gone. Until then they may still register, and stay. */
+/**
+ * Writes the CSINode. If `isComplete` is true, drivers that are not in the list are removed. Otherwise they are kept,
+ * since they may still register.
+ */
 export async function writeCsiNode(
   client: Client,
   nodeName: string,

@@ -1,6 +1,6 @@
 /**
- * CSI on this node: drivers register, volumes are mounted for Pods, and the leader has the controller's part of a driver done here
- * where no program in the cluster does it.
+ * CSI on this node. Drivers register here and volumes are mounted for Pods. If no program in the cluster acts as a
+ * driver's controller, the leader has the controller calls made through this node.
  * Read next: drivers.ts, volumes.ts, actors/controllers/csi/ for the leader's side.
  */
 import { Fault } from '#src/base/fault.ts';
@@ -17,9 +17,9 @@ import { createCsiVolumes, type CsiVolumes } from './volumes.ts';
 
 const NAME_LENGTH_MAX = 256;
 const CALL = { driver: isText(NAME_LENGTH_MAX), method: isText(NAME_LENGTH_MAX) };
-/** Plug-ins that bring devices and not volumes. */
+/** The plug-in types that provide devices and not volumes. */
 const DEVICES = new Set(['DRAPlugin', 'DevicePlugin']);
-/** Calls that the leader makes. */
+/** The CSI controller calls that the leader may make through this node. */
 const CONTROLLER_CALLS = new Set([
   'CreateVolume',
   'DeleteVolume',
@@ -43,7 +43,7 @@ export function createCsi(options: {
   log: Log;
   peers: Peers;
   nodeName: string;
-  /** Drivers of devices register in the same way. */
+  /** Device drivers, which register in the same way as CSI drivers. */
   devices: Pick<DeviceDrivers, 'register' | 'gone'>;
   changed: () => void;
 }): Csi {

@@ -1,4 +1,4 @@
-/** Asks a CSI driver for its abilities when it registers. */
+/** Queries a CSI driver's capabilities when it registers. */
 import type { ControllerAbility } from '#src/api/csi-volumes.ts';
 import type { CSINodeDriver } from '#src/api/objects/storage.ts';
 import { Causes } from '#src/api/validation/causes.ts';
@@ -11,20 +11,26 @@ export interface Driver {
   readonly plugin: PluginInfo;
   readonly stages: boolean;
   readonly expands: boolean;
-  /** Distinguishes a volume for one Pod from one for the Pods of a node. */
+  /** True if the driver distinguishes a volume for a single Pod from one for all Pods of a node. */
   readonly supportsSinglePod: boolean;
-  /** Mounts for a group, which then need not be given all files. */
+  /** True if the driver applies fsGroup at mount time, so that the kubelet need not change the group of every file. */
   readonly takesGroup: boolean;
   call(method: string, request: object, timeoutMs: number): Promise<object>;
 }
 
 const ASK_MS = 10_000;
-/** The most unanswered calls to one driver. A driver that hangs then holds up its own Pods, and does not fill the memory. */
+/**
+ * The maximum number of pending calls to one driver. A driver that hangs then blocks only its own Pods, and does not
+ * fill the memory.
+ */
 const CALLS_MAX = 32;
-/** An int32 in the API. */
+/** The largest volume count, which is an int32 in the API. */
 const COUNT_MAX = 2 ** 31 - 1;
 
-/** csi.v1.NodeServiceCapability.RPC.Type, ControllerServiceCapability.RPC.Type, PluginCapability.Service.Type. */
+/**
+ * The values of csi.v1.NodeServiceCapability.RPC.Type, followed by those of ControllerServiceCapability.RPC.Type and
+ * PluginCapability.Service.Type.
+ */
 const NODE_RPC = { stage: 1, expand: 3, onePod: 5, mountGroup: 6 };
 const CONTROLLER_RPC: Record<number, ControllerAbility> = {
   1: 'create',
@@ -43,7 +49,7 @@ export interface Registered extends Driver {
   readonly abilities: readonly ControllerAbility[];
 }
 
-/** Asks a driver what it can do. Faults: KUBELET_PLUGIN when the answer is of no use. */
+/** Queries a driver's node information and capabilities. Faults: KUBELET_PLUGIN if the response is unusable. */
 export async function askDriver(plugins: Plugins, plugin: PluginInfo): Promise<Registered> {
   const call = callerOf(plugins, plugin);
   const ask = async <T>(method: string): Promise<T> => (await call(`csi.v1.${method}`, {}, ASK_MS)) as T;
@@ -55,7 +61,7 @@ export async function askDriver(plugins: Plugins, plugin: PluginInfo): Promise<R
   );
   const services = capabilities.flatMap(({ service }) => service?.type ?? []);
   const abilities = services.includes(SERVICE.controller)
-    ? // A driver that was started for nodes only may say so and not serve them.
+    ? // A driver that was started in node-only mode may advertise the controller service without serving it.
       await ask<Capabilities>('Controller/ControllerGetCapabilities').then(typesOf, () => [])
     : [];
   const topology = node.accessibleTopology?.segments ?? {};
@@ -97,7 +103,7 @@ function callerOf(plugins: Plugins, plugin: PluginInfo): Driver['call'] {
   };
 }
 
-/** The API would refuse it, and with it all other drivers of the node. */
+/** Rejects invalid driver information, because the API would reject it, and with it all other drivers of the node. */
 function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>): void {
   const causes = new Causes();
   validateCsiNode(causes, { metadata: {}, spec: { drivers: [shown] } });

@@ -1,4 +1,4 @@
-/** The CSI drivers of this node: taken up when they register, and shown to the cluster in its CSINode. */
+/** Tracks the CSI drivers of this node as they register, and publishes them in its CSINode. */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -9,11 +9,11 @@ import { readCsiNode, writeCsiNode, writeNode } from './csi-node.ts';
 import { askDriver, type Driver, type Registered } from './driver-facts.ts';
 
 const RETRY_MS = 5_000;
-/** The time in which drivers from before this process may register again. */
+/** How long drivers that were registered with an earlier process have to register again. */
 const RETURN_MS = 60_000;
 
 export interface Drivers {
-  /** Faults: KUBELET_VOLUME when there is none. */
+  /** Finds a registered driver. Faults: KUBELET_VOLUME if there is none. */
   driver(name: string): Driver;
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
@@ -31,10 +31,10 @@ export function createDrivers(options: {
   const { plugins, client, clock, log, nodeName } = options;
   const drivers = new Map<string, Registered>();
   let isStopped = false;
-  /** Drivers that this process has not seen yet may still register. */
+  /** False while drivers that this process has not seen yet may still register. */
   let isComplete = false;
 
-  /** The objects say what is registered. Tried until it is so. */
+  /** The loop that writes the registered drivers to the API objects, and retries until that succeeds. */
   const showing = createLoop({
     clock,
     pauseMs: Infinity,
@@ -53,7 +53,7 @@ export function createDrivers(options: {
   });
   showing.start(Infinity);
 
-  /** A node that has and had no drivers writes nothing. */
+  /** A node that neither has nor had any drivers writes nothing. */
   const showIfKnown = async (): Promise<void> => {
     const before = await readCsiNode(client, nodeName).catch(() => undefined);
     if (before !== undefined || drivers.size > 0) showing.soon();

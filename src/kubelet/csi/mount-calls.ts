@@ -15,10 +15,10 @@ export interface CsiVolume {
   publishContext: Record<string, string>;
   capability: VolumeCapability;
   isReadOnly: boolean;
-  /** The volume is defined in the Pod itself, so that the mount is all there is. */
+  /** True for an inline volume, which is defined in the Pod itself and exists only as its mount. */
   isInline: boolean;
   secrets: { stage: Record<string, string>; publish: Record<string, string> };
-  /** The group that gets the files. */
+  /** The Pod's fsGroup, which is applied to the files. */
   fsGroup?: number | undefined;
 }
 
@@ -26,24 +26,27 @@ export interface GrownVolume extends Pick<CsiVolume, 'podUid' | 'name' | 'capabi
   secrets: Record<string, string>;
 }
 
-/** The time that Kubernetes, too, waits for one call. A driver that hangs blocks the Pods that use it for this long at a time. */
+/**
+ * The timeout for one CSI call, the same as in Kubernetes. A driver that hangs blocks the Pods that use it for this
+ * long at a time.
+ */
 export const CALL_MS = 120_000;
 export const ALIVE_MS = 10_000;
 
 /** A mount as recorded in the file next to the mounts. */
 export interface MountNote {
-  /** The two together name it. */
+  /** `podUid` and `name` together identify the mount. */
   podUid: string;
   name: string;
   driver: string;
   handle: string;
   /** The mount point, below the folder that is shared with the drivers. */
   target: string;
-  /** '': it has none. */
+  /** The staging path; '' if the volume has none. */
   staging: string;
-  /** The driver has confirmed the mount. */
+  /** True once the driver has confirmed the mount. */
   isMounted: boolean;
-  /** What was mounted there when a container was started last; absent: the driver mounts nothing. */
+  /** The file system that was mounted there when a container last started; absent if the driver mounts nothing. */
   fileSystem?: string | undefined;
 }
 
@@ -56,25 +59,26 @@ export interface Mount {
 
 export function noteOf(volume: CsiVolume, driver: Driver, nodeName: string): MountNote {
   const { podUid, name, handle } = volume;
-  // Nodes that share a host, and its driver, stage each for itself.
+  // The node name is part of the staging path, because nodes that share a host and its driver each stage the volume
+  // separately.
   const hash = toHex(sha256(new TextEncoder().encode(`${nodeName} ${handle}`)));
   const staging =
     driver.stages && !volume.isInline ? `plugins/kubernetes.io/csi/${volume.driver}/${hash}/globalmount` : '';
   const target =
     volume.capability.block === undefined
       ? `pods/${podUid}/volumes/kubernetes.io~csi/${name}/mount`
-      : // The driver puts the device itself there.
+      : // For a block volume, the driver puts the device itself at this path.
         `plugins/kubernetes.io/csi/volumeDevices/publish/${name}/${podUid}`;
   return { podUid, name, driver: volume.driver, handle, target, staging, isMounted: false };
 }
 
 const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
 
-/** The group that gets the files of the volume; undefined if they stay as they are. */
+/** The group to apply to the volume's files; undefined if they stay unchanged. */
 const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undefined =>
   capability.mount !== undefined && !isReadOnly ? fsGroup : undefined;
 
-/** The part that the requests to stage and to publish have in common. */
+/** The fields that the stage and publish requests have in common. */
 function requestOf({ note, driver, folder }: Mount, volume: CsiVolume): object {
   const group = groupOf(volume);
   const capability = capabilityForDriver(volume.capability, driver.supportsSinglePod);
@@ -117,7 +121,7 @@ export async function unpublish({ note, driver, folder }: Mount): Promise<void> 
   await folder.removeEmpty(note.target);
   let parent = parentOf(note.target);
   await folder.removeEmpty(parent);
-  // The Pod's own folder goes with its last volume.
+  // The Pod's own folder is removed with its last volume.
   while ((parent = parentOf(parent)).startsWith('pods/')) await folder.removeEmpty(parent);
 }
 

@@ -1,4 +1,4 @@
-/** The description of a volume for its driver, from the PersistentVolume or from the Pod itself. */
+/** Builds the description of a volume for its CSI driver, from the PersistentVolume or from the Pod itself. */
 import { attachmentName, capabilityOf, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -16,7 +16,10 @@ export interface CsiReferences {
   secretIn(namespace: string, name: string): Promise<Secret | undefined>;
 }
 
-/** Faults: KUBELET_VOLUME while it is not attached, or a Secret is missing. */
+/**
+ * Describes a PersistentVolume for its driver. Faults: KUBELET_VOLUME while it is not attached, or if a Secret is
+ * missing.
+ */
 export async function csiVolumeOf(
   volume: PersistentVolume,
   { pod, node, isReadOnly, references }: { pod: Pod; node: string; isReadOnly: boolean; references: CsiReferences },
@@ -29,7 +32,7 @@ export async function csiVolumeOf(
   if (driver?.spec.attachRequired !== false) {
     const { metadata, status } =
       (await references.attachment(attachmentName({ driver: csi.driver, handle: csi.volumeHandle, node }))) ?? {};
-    // An attachment that is being deleted says that it is attached until the very end.
+    // An attachment that is being deleted reports `attached` until the very end.
     if (status?.attached !== true || metadata?.deletionTimestamp !== undefined) {
       const why = status?.attachError?.message;
       throw new Fault(
@@ -57,7 +60,7 @@ export async function csiVolumeOf(
   };
 }
 
-/** Describes a volume that has grown, whose file system must follow. Faults: KUBELET_VOLUME when its Secret is missing. */
+/** Describes an expanded volume whose file system must be resized. Faults: KUBELET_VOLUME if its Secret is missing. */
 export async function grownVolumeOf(
   volume: PersistentVolume,
   pod: Pod,
@@ -113,7 +116,10 @@ function podInfo({ metadata, spec }: Pod, driver: CSIDriver | undefined, isEphem
   };
 }
 
-/** KEP-1682. By default where one node writes to a file system that has a type. */
+/**
+ * Whether fsGroup applies to a volume (KEP-1682). By default it does for a single-node access mode with a file system
+ * type.
+ */
 function isForGroup(driver: CSIDriver | undefined, { spec }: PersistentVolume): boolean {
   const policy = driver?.spec.fsGroupPolicy ?? 'ReadWriteOnceWithFSType';
   if (policy !== 'ReadWriteOnceWithFSType') return policy === 'File';

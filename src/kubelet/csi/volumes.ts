@@ -1,6 +1,6 @@
 /**
- * Volumes of CSI drivers, mounted for the Pods of this node. Each mount is recorded first, in a file next to the mounts: the next
- * process of the node continues with it, and unmounts what belongs to no Pod any more.
+ * Mounts the volumes of CSI drivers for the Pods of this node. Each mount is first recorded in a file next to the
+ * mounts, so that the node's next process can take it over, and unmount whatever no longer belongs to a Pod.
  */
 import { isForOnePod, volumeInUse } from '#src/api/csi-volumes.ts';
 import { REPLICATED } from '#src/api/volume-binding.ts';
@@ -36,28 +36,31 @@ export interface CsiVolumes {
   /** Reads what an earlier process of this node had mounted. */
   recover(): Promise<void>;
   /**
-   * Mounts the volume and returns its path on this host. `isRunning`: its Pod is still running from an earlier process, and
-   * what is mounted stays as it is.
+   * Mounts the volume and returns its path on this host. `isRunning` means that its Pod is still running from an
+   * earlier process, so an existing mount is left as it is.
    */
   publish(volume: CsiVolume, options: { isRunning: boolean }): Promise<string>;
   /** True if `publish` has returned this path, and a file system must be mounted there. Some drivers only fill a folder. */
   isWatched(hostPath: string): boolean;
-  /** Names the file system that is mounted there now; undefined: none is. */
+  /** The identity of the file system that is mounted at the path now; undefined if there is none. */
   mountedAt(hostPath: string): string | undefined;
-  /** The same as it was when a container was started last. */
+  /** The identity of the file system that was mounted at the path when a container last started. */
   notedAt(hostPath: string): string | undefined;
-  /** A container is about to start. Returns the name of the file system. Faults: KUBELET_VOLUME if there is none, PLUGIN_*. */
+  /**
+   * Confirms the mount before a container starts, and returns the file system's identity. Faults: KUBELET_VOLUME if
+   * there is none, PLUGIN_*.
+   */
   confirm(hostPath: string): Promise<string>;
-  /** The Pod needs its volumes no more. */
+  /** Unmounts all volumes of a Pod. */
   unpublish(podUid: string): Promise<void>;
   /** The volumes that are mounted, or are being mounted or unmounted. */
   mounts(): Pick<MountNote, 'podUid' | 'driver'>[];
   expand(volume: GrownVolume, bytes: number): Promise<void>;
-  /** Undoes what is of no Pod. Only with a confirmed list of them. */
+  /** Unmounts the volumes that belong to none of these Pods. Call it only with a confirmed list of Pods. */
   sweep(podUids: ReadonlySet<string>): void;
-  /** A path of the host that a Pod names. */
+  /** Maps a host path that a Pod names to the corresponding path of this node. */
   ownPath(path: string): string;
-  /** Volumes for the status of the node, which are not to be detached. Undefined: not known yet. */
+  /** The volumes in use, for the node's status, which must not be detached; undefined if not known yet. */
   inUse(): string[] | undefined;
 }
 
@@ -80,9 +83,11 @@ export function createCsiVolumes(options: {
 }): CsiVolumes {
   const { drivers, folder, log, nodeName, changed } = options;
   const notes = new Map<string, MountNote>();
-  /** Work on one volume is done in sequence: the last Pod that leaves must not take the volume from one that comes. */
+  /**
+   * Operations on one volume run in sequence, so that the last departing Pod does not unstage it under an arriving one.
+   */
   const sequences = createSequences();
-  /** Volumes staged since this process began: what an earlier one had staged may have gone with a restart of the machine. */
+  /** The volumes staged by this process. What an earlier process staged may have been lost in a reboot. */
   const staged = new Set<string>();
   const recovered = Promise.withResolvers<void>();
   let isRecovered = false;
@@ -99,12 +104,13 @@ export function createCsiVolumes(options: {
   const isWatched = (note: MountNote): boolean =>
     note.fileSystem !== undefined || (note.driver === REPLICATED && folder.fileSystemAt !== undefined);
   const isLost = (note: MountNote): boolean => isWatched(note) && fileSystemOf(note) === undefined;
-  /** By their paths on this host, as `publish` has returned them. */
+  /** The mount records, keyed by the host paths that `publish` has returned. */
   const published = new Map<string, MountNote>();
 
   async function confirm(hostPath: string): Promise<string> {
     const note = published.get(hostPath);
-    // Its file systems look mounted after its process has died. A process that answers has unmounted them.
+    // The replicated volume driver is pinged first, because its file systems still look mounted after its process has
+    // died. A process that responds has unmounted the stale ones.
     if (note?.driver === REPLICATED) await drivers.driver(REPLICATED).call('csi.v1.Node/NodeGetInfo', {}, ALIVE_MS);
     const fileSystem = note && fileSystemOf(note);
     if (note === undefined || fileSystem === undefined) throw new Fault('KUBELET_VOLUME', 'it is not mounted', 'later');
@@ -120,7 +126,8 @@ export function createCsiVolumes(options: {
     const driver = drivers.driver(volume.driver);
     const note = noteOf(volume, driver, nodeName);
     const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
-    // Also while the volume is being mounted for the other, or still is after its end.
+    // The volume also counts as in use while it is being mounted for the other Pod, or is still mounted after that Pod
+    // has terminated.
     if (isForOnePod(volume.capability) && isTaken) {
       const why = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
       throw new Fault('KUBELET_VOLUME', why, 'later');
@@ -143,7 +150,7 @@ export function createCsiVolumes(options: {
   };
 
   const unmount = async (note: MountNote): Promise<void> => {
-    // Another call has removed the note meanwhile.
+    // Another call has removed the record in the meantime.
     if (notes.get(idOf(note)) !== note) return;
     const at = { note, driver: drivers.driver(note.driver), folder };
     await unpublish(at);
@@ -180,7 +187,7 @@ export function createCsiVolumes(options: {
       inSequence(keyOf(volume), async () => {
         const known = notes.get(idOf(volume));
         const note = isRunning && known?.isMounted === true ? known : await mount(volume);
-        // Earlier releases have not noted it.
+        // Earlier releases did not record the file system.
         note.fileSystem ??= fileSystemOf(note);
         const hostPath = folder.hostPath(note.target);
         published.set(hostPath, note);

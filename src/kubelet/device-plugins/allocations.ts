@@ -1,6 +1,6 @@
 /**
- * Records which container has which devices. A container keeps them over its restarts and those of the node, until its Pod has
- * ended. The plug-in's answer to the allocation is kept, too.
+ * Records which container has which devices. A container keeps them across its own restarts and those of the node,
+ * until its Pod has terminated. The plug-in's Allocate response is stored too.
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -11,10 +11,10 @@ import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { DEVICE_PLUGIN, type PluginRegistry, type Resource } from './registry.ts';
 
-/** The plug-in may reset a device. */
+/** The timeout for a plug-in call. It is long because the plug-in may reset a device. */
 const CALL_MS = 45_000;
 
-/** The changes to a container that a plug-in wants. */
+/** The changes to a container that a plug-in requests. */
 interface Allocated {
   envs: Record<string, string>;
   mounts: { containerPath: string; hostPath: string; readOnly: boolean }[];
@@ -26,7 +26,7 @@ interface Allocated {
 export interface Allocation {
   podUid: string;
   container: string;
-  /** The devices of an init container are free for later containers of its Pod. */
+  /** True for an init container, whose devices can be reused by later containers of its Pod. */
   isInit: boolean;
   resource: string;
   deviceIds: string[];
@@ -41,10 +41,13 @@ export interface Granted extends Pick<ContainerSpec, 'env' | 'mounts'> {
 
 export interface Allocations {
   list: () => Allocation[];
-  /** Called each time that a container is made. Undefined if it requests nothing that a plug-in has. Faults: KUBELET_DEVICES. */
+  /**
+   * Allocates a container's devices each time it is created. Undefined if it requests no plug-in resource. Faults:
+   * KUBELET_DEVICES.
+   */
   grant(pod: Pod, container: Container): Promise<Granted | undefined>;
   release(podUid: string): Promise<void>;
-  /** Release the devices of Pods that are gone. */
+  /** Releases the devices of Pods that no longer exist. */
   sweep(podUids: ReadonlySet<string>): void;
 }
 
@@ -54,7 +57,7 @@ export function createAllocations(options: {
   plugins: Plugins;
   folder: PluginFolder;
   registry: PluginRegistry;
-  /** Resolves when what earlier lives of this node have given is known. */
+  /** Resolves with the allocations that earlier processes of this node have made. */
   recovered: Promise<readonly Allocation[]>;
 }): Allocations {
   const { plugins, folder, registry } = options;
@@ -144,7 +147,8 @@ function grantedOf(given: readonly Allocated[], folder: PluginFolder): Granted {
   const mounts = given
     .flatMap((one) => one.mounts)
     .map(({ hostPath, containerPath, readOnly }, at): ContainerMount => {
-      // A plug-in in a Pod knows the folder by the name that it has for all.
+      // A plug-in in a Pod reports paths under the standard kubelet directory, which are mapped to this node's own
+      // folder.
       return { volume: `device-${at}`, hostPath: folder.ownPath(hostPath), containerPath, readOnly };
     });
   return {
@@ -157,8 +161,8 @@ function grantedOf(given: readonly Allocated[], folder: PluginFolder): Granted {
 }
 
 /**
- * The free devices in the order in which they are taken: those of an earlier container of the Pod come before those that
- * others may want.
+ * The available devices, in the order in which they are taken: those of an earlier container of the Pod come before
+ * those that other Pods could use.
  */
 function freeFor(
   podUid: string,
@@ -172,7 +176,7 @@ function freeFor(
   return { reused: healthy.filter((id) => lent.has(id)), free: healthy.filter((id) => !lent.has(id)) };
 }
 
-/** Chooses the devices of a container: those that its plug-in prefers, or else the first that are free. */
+/** Chooses the devices of a container: those that its plug-in prefers, or else the first free ones. */
 async function chooseDevices(from: {
   /** Devices of an earlier container of the Pod, which are taken first. */
   reused: readonly string[];
@@ -187,7 +191,7 @@ async function chooseDevices(from: {
   const must = reused.slice(0, count);
   if (must.length === count || prefer === undefined) return available.slice(0, count);
   const preferred = await prefer(available, must);
-  // The preference is a wish: devices that are not available, or too few, are replaced by others.
+  // The preference is only a hint: if it names unavailable devices, or too few, others are used.
   const wished = preferred.filter((id) => available.includes(id));
   return [...new Set([...must, ...wished, ...available])].slice(0, count);
 }

@@ -1,7 +1,7 @@
 /**
- * Plug-ins that bring devices as countable resources (`nvidia.com/gpu: 1`): they register at a socket of the node and say which
- * devices there are, and what a container needs to use them (Kubernetes' device plugin API, v1beta1).
- * Owns: the resources of plug-ins, and who has their devices. For claims of devices see ../devices.ts.
+ * Device plug-ins, which provide devices as countable resources (`nvidia.com/gpu: 1`). They register at a socket of the
+ * node, and report their devices and what a container needs to use them (Kubernetes' device plugin API, v1beta1).
+ * Owns: the plug-ins' resources and their allocations. For device claims see ../devices.ts.
  * Read next: registry.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -22,7 +22,7 @@ const ALLOCATIONS_UNKNOWN: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-/** The resources of plug-ins for the status of the node. */
+/** The plug-ins' resources, for the node's status. */
 export interface PluginResources {
   capacity: Record<string, string>;
   allocatable: Record<string, string>;
@@ -67,7 +67,10 @@ export function createDevicePlugins(options: {
   const allocations = createAllocations({ plugins, folder, registry, recovered: recovered.promise });
   const closing: (() => void)[] = [];
 
-  /** The node's status has what plug-ins had: that it is none now is known only by its name. */
+  /**
+   * Restores the names of earlier resources. The node's status still lists them, and they can be reported as zero only
+   * if their names are known.
+   */
   const recover = async (): Promise<void> => {
     let notes: object[] = [];
     try {

@@ -1,6 +1,6 @@
 /**
- * The plug-ins of devices on this node, and what each says of its devices. A plug-in registers again when it or the node was away:
- * until then its devices count for nothing.
+ * Tracks the device plug-ins of this node and the devices that each reports. A plug-in registers again after it or the
+ * node has restarted; until then its devices count as unavailable.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -17,9 +17,9 @@ const REFUSED: ExpiringProblemKind = {
 
 export const DEVICE_PLUGIN = 'v1beta1.DevicePlugin';
 const VERSION = 'v1beta1';
-/** The time for which the resource of an absent plug-in is kept, as in Kubernetes: the plug-in may be in an update. */
+/** How long the resource of an absent plug-in is kept, as in Kubernetes, since the plug-in may be being updated. */
 const AWAY_MS = 300_000;
-/** `vendor.example/name`: all others are the node's own. */
+/** Matches extended resource names such as `vendor.example/name`; all other names are reserved for the node. */
 const RESOURCE =
   /^(?!(?:[\w.-]+\.)?kubernetes\.io\/)[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?\/[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?$/;
 const ENDPOINT = /^(?!\.{1,2}$)[^/]{1,255}$/;
@@ -29,13 +29,13 @@ const DEVICES_MAX = 10_000;
 export interface Device {
   id: string;
   isHealthy: boolean;
-  /** NUMA nodes that it is near to. */
+  /** The NUMA nodes that the device is close to. */
   numaNodes: number[];
 }
 
 export interface Resource {
   name: string;
-  /** The plug-in; undefined while it is away. */
+  /** The plug-in; undefined while it is disconnected. */
   plugin: PluginInfo | undefined;
   preStartRequired: boolean;
   choosesDevices: boolean;
@@ -43,12 +43,12 @@ export interface Resource {
 }
 
 export interface PluginRegistry {
-  /** `Register`, as the plug-in asks for it. Faults: KUBELET_PLUGIN. */
+  /** Handles a plug-in's `Register` call. Faults: KUBELET_PLUGIN. */
   register(request: object): Promise<void>;
-  /** Register a plug-in that was found by its own socket. */
+  /** Registers a plug-in that was discovered through its own socket. */
   registerFound: (plugin: PluginInfo) => Promise<void>;
   gone: (plugin: PluginInfo) => void;
-  /** Remember the resources of earlier runs of this node: none of their devices is present now. */
+  /** Restores the resources from earlier runs of this node, with none of their devices present. */
   recall(names: readonly string[]): void;
   find(name: string): Resource | undefined;
   list: () => Resource[];
@@ -60,7 +60,7 @@ interface Kept extends Resource {
   timer?: Timer | undefined;
 }
 
-/** A request of a plug-in to be registered. */
+/** A plug-in's registration request. */
 interface Registration {
   version: string;
   endpoint: string;
@@ -77,7 +77,7 @@ export function createPluginRegistry(options: {
   plugins: Plugins;
   clock: Clock;
   log: Log;
-  /** Called when resources change that the node's status shows. */
+  /** Called when resources that the node's status shows have changed. */
   changed: () => void;
 }): PluginRegistry {
   const { plugins, clock, log, changed } = options;

@@ -1,4 +1,4 @@
-/** Measures what a Pod uses of a resource of which its machine runs short. */
+/** Measures how much a Pod uses of a resource that is low on its machine. */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -9,7 +9,7 @@ import type { Consumer, Shortage } from './pressure.ts';
 
 export interface Victim extends Consumer {
   worker: PodWorker;
-  /** The sentence about the Pod's usage, for its status. */
+  /** The sentence about the Pod's usage, for its status message. */
   message: string;
 }
 
@@ -22,7 +22,7 @@ interface Meters {
 const sum = (all: readonly number[]): number => all.reduce((total, one) => total + one, 0);
 const ki = (bytes: number): string => `${Math.floor(bytes / 1024)}Ki`;
 
-/** A Pod that cannot be measured counts as one that uses nothing. */
+/** Measures a Pod's usage. A Pod that cannot be measured counts as using nothing. */
 export async function consumptionOf(
   worker: PodWorker,
   shortage: Shortage,
@@ -46,7 +46,10 @@ export async function consumptionOf(
   return { worker, pod, used: 0, requested, message: '' };
 }
 
-/** Volumes are on the node's data disk, containers on the image disk. Only the use of the disk that is under pressure counts. */
+/**
+ * A Pod's usage of the disk that is under pressure. Volumes are on the node's data disk, and containers on the image
+ * disk.
+ */
 async function diskBytesOf(
   worker: PodWorker,
   disk: 'disk' | 'imageDisk',

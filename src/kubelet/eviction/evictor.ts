@@ -1,6 +1,6 @@
 /**
- * Frees resources when the machine runs short: it removes unused images first, then evicts Pods, one at a time, in Kubernetes'
- * order. The node's conditions show the shortage, and the leader taints the node by them.
+ * Frees resources when the machine is under pressure: it removes unused images first, then evicts Pods one at a time,
+ * in Kubernetes' order. The node's conditions show the pressure, and the leader taints the node accordingly.
  */
 import type { NodeCondition } from '#src/api/objects/node.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -30,11 +30,14 @@ const NO_VICTIM: ExpiringProblemKind = {
   expiresMs: 30_000,
 };
 
-/** The interval of Kubernetes' eviction manager. */
+/** The check interval, the same as in Kubernetes' eviction manager. */
 const CHECK_MS = 10_000;
-/** The node counts as short for this time after the last shortage, so that Pods do not come and go. */
+/**
+ * How long a pressure condition stays true after the last shortage, so that Pods are not repeatedly scheduled and
+ * evicted.
+ */
 const CALM_MS = 300_000;
-/** Removed in one look. */
+/** The maximum number of images removed in one check. */
 const IMAGES_MAX = 20;
 
 interface ConditionText {
@@ -64,7 +67,7 @@ const CONDITIONS: Record<Shortage, ConditionText> = {
 export interface Evictor {
   start(): void;
   stop(): void;
-  /** Conditions that hold now, in Kubernetes' words. */
+  /** The pressure conditions that are currently true, with Kubernetes' reasons and messages. */
   pressures(): { type: string; reason: string; message: string }[];
 }
 
@@ -83,12 +86,12 @@ export function createEvictor(options: {
   peers: Peers;
   /** The boot id of the machine, which other nodes may share. */
   bootId: string;
-  /** Measures the free resources; absent: the machine cannot be measured. */
+  /** Measures the free resources; absent if the machine cannot be measured. */
   room: (() => Promise<HostRoom>) | undefined;
   workers: () => PodWorker[];
-  /** The conditions have changed. */
+  /** Called when the pressure conditions have changed. */
   changed: () => void;
-  /** Called with the signal of Kubernetes for which a Pod was evicted. */
+  /** Called with the Kubernetes eviction signal for which a Pod was evicted. */
   evicted: (signal: string) => void;
 }): Evictor {
   const { clock, log, runtime, room } = options;
@@ -114,7 +117,7 @@ export function createEvictor(options: {
     if (first && !stopped) await evictOne(now, ...first);
   }
 
-  /** The next check shows whether that was enough. */
+  /** Evicts a single Pod. The next check shows whether that was enough. */
   async function evictOne(now: HostRoom, shortage: Shortage, words: string): Promise<void> {
     const victim = await firstToGo(now, shortage);
     if (!victim) {
@@ -128,7 +131,7 @@ export function createEvictor(options: {
     victim.worker.ending.endEarly({ reason: 'Evicted', message: words + victim.message, isDisruption: true }, 0);
   }
 
-  /** Answers another node of this machine that asks which Pod would be evicted here. */
+  /** Answers another node on this machine that asks which Pod this node would evict. */
   async function bid(shortage: Shortage): Promise<Bid | undefined> {
     if (!room || stopped) return undefined;
     const now = await room();

@@ -1,6 +1,6 @@
 /**
- * Nodes of one machine run short together. They agree on the one Pod of the machine that goes, where each by itself would
- * evict one of its own.
+ * The nodes of one machine come under pressure together. They agree on a single Pod of the machine to evict, whereas
+ * each on its own would evict one of its Pods.
  */
 import { askEach } from '#src/base/ask-each.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -10,28 +10,33 @@ import { compareRanks, type Rank, type Shortage, SHORTAGES } from './pressure.ts
 const METHOD = 'kubelet.shortage';
 const QUESTION = { bootId: isText(256), shortage: isOneOf(...SHORTAGES) };
 const ANSWER_MS = 2000;
-/** A node that was to evict a Pod and did not is no longer waited for after this many turns. */
+/**
+ * The number of checks after which a node stops waiting for another node that should have evicted a Pod but did not.
+ */
 const YIELDS_MAX = 2;
-/** Nor is one that keeps saying that it has evicted a Pod: any agent can claim to be on this machine. */
+/**
+ * The number of checks after which a node stops waiting for one that keeps reporting an eviction, since any agent can
+ * claim to be on this machine.
+ */
 const WAITS_MAX = 6;
 const isNumber = (value: unknown): boolean => typeof value === 'number';
 const isRank = isShaped({ isOver: isFlag, priority: isNumber, excess: isNumber });
 const isBid = isShaped({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
 
-/** The answer of a node about a shortage that it sees, too. */
+/** A node's response about a shortage that it also sees. */
 export interface Bid {
-  /** The rank of its Pod that would be evicted first; null: none may be. */
+  /** The rank of the Pod that the node would evict first; null if it may evict none. */
   rank: Rank | null;
-  /** A Pod of it has just been evicted, and that may be enough. */
+  /** True if the node has just evicted a Pod, which may be enough. */
   hasEvicted: boolean;
 }
 
 interface MachineMates {
-  /** Returns true if the Pod of this rank is the first of the whole machine to be evicted. */
+  /** Returns true if the Pod with this rank is the first to be evicted on the whole machine. */
   isTurnOf(rank: Rank, shortage: Shortage): Promise<boolean>;
 }
 
-/** `bootId` distinguishes machines; '' is none. `bid`: undefined when this node is not under pressure. */
+/** `bootId` identifies the machine, or is '' if unknown. `bid` returns undefined if this node is not under pressure. */
 export function createMachineMates(options: {
   peers: Peers;
   bootId: string;
@@ -51,7 +56,7 @@ export function createMachineMates(options: {
     async isTurnOf(rank, shortage) {
       if (bootId === '') return true;
       const others = peers.states().filter(({ name, connected }) => connected && name !== peers.self);
-      // The others are away, or of a release that does not know the question.
+      // Nodes that do not respond are ignored; they are unreachable, or run a release that does not know this request.
       const { answers } = await askEach(
         others.map(({ name }) => name),
         (name) => peers.request(name, METHOD, { bootId, shortage }, { timeoutMs: ANSWER_MS }),

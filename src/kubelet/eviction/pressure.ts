@@ -9,9 +9,12 @@ export const SHORTAGES = ['memory', 'disk', 'imageDisk', 'pids'] as const;
 export type Shortage = (typeof SHORTAGES)[number];
 
 const MIB = 1024 * 1024;
-/** Kubernetes' default. */
+/** The eviction threshold for available memory, which is Kubernetes' default. */
 const MEMORY_BYTES_MIN = 100 * MIB;
-/** Kubernetes' default, and never more than this: on a large disk with other things than Pods a tenth is a lot. */
+/**
+ * The eviction threshold for free disk space is Kubernetes' default of a tenth, but at most DISK_BYTES_MIN: on a large
+ * disk that holds more than Pods, a tenth is a lot.
+ */
 const DISK_PART_MIN = 0.1;
 const DISK_BYTES_MIN = 1024 * MIB;
 const INODES_PART_MIN = 0.05;
@@ -20,10 +23,15 @@ const PIDS_PART_MIN = 0.05;
 /** The free bytes below which Pods are evicted, for a disk of this size. */
 export const diskBytesMin = (bytes: number): number => Math.min(bytes * DISK_PART_MIN, DISK_BYTES_MIN);
 
-/** Kubernetes' thresholds: unused images are removed from this use of their disk on, until it is down to the second. */
+/**
+ * Kubernetes' thresholds for image garbage collection: it starts when disk usage exceeds `high`, and stops at `low`.
+ */
 const IMAGE_DISK_USED = { high: 0.85, low: 0.8 };
 
-/** Returns true if unused images are to be removed. Only their own disk counts: on another that would free nothing. */
+/**
+ * Returns true if unused images should be removed. Only the image disk counts, since removing them frees nothing on
+ * another.
+ */
 export function isDiskNarrow(
   { disk, imageDisk = disk }: HostRoom,
   threshold: keyof typeof IMAGE_DISK_USED = 'high',
@@ -33,7 +41,7 @@ export function isDiskNarrow(
   return bytes - availableBytes > bytes * IMAGE_DISK_USED[threshold] || inodesFree < 2 * inodes * INODES_PART_MIN;
 }
 
-/** The resources that are short, each with Kubernetes' words for how much of it there is. */
+/** The resources that are low, each with Kubernetes' message about how much is left. */
 export function shortagesOf({ memoryAvailableBytes, disk, imageDisk, pids }: HostRoom): Map<Shortage, string> {
   const found = new Map<Shortage, string>();
   const say = (resource: string, least: number, left: number, inBytes = true): string => {
@@ -55,7 +63,7 @@ export function shortagesOf({ memoryAvailableBytes, disk, imageDisk, pids }: Hos
   return found;
 }
 
-/** A Pod's use of a short resource, and its request. */
+/** A Pod's usage of a resource that is low, and its request. */
 export interface Consumer {
   pod: Pod;
   used: number;
@@ -63,8 +71,8 @@ export interface Consumer {
 }
 
 /**
- * Kubernetes' order: first Pods that use more than they requested, then those of lower priority, then those further above their
- * request.
+ * A Pod's rank in Kubernetes' eviction order: first Pods that use more than they requested, then those of lower
+ * priority, then those further above their request.
  */
 export interface Rank {
   isOver: boolean;
@@ -78,11 +86,11 @@ export const rankOf = ({ pod, used, requested }: Consumer): Rank => ({
   excess: used - requested,
 });
 
-/** Compares two ranks. Below 0: `a` is evicted first. */
+/** Compares two ranks; the result is negative if `a` is evicted first. */
 export const compareRanks = (a: Rank, b: Rank): number =>
   Number(b.isOver) - Number(a.isOver) || a.priority - b.priority || b.excess - a.excess;
 
-/** Sorted by which Pod is evicted first; critical Pods and static ones are left out. */
+/** Sorts Pods in eviction order, omitting critical and static Pods. */
 export function evictionOrder<T extends Consumer>(consumers: T[]): T[] {
   return consumers
     .filter(({ pod }) => (pod.spec?.priority ?? 0) < CRITICAL_PRIORITY && !isStatic(pod))

@@ -1,8 +1,10 @@
-/** The engine as the kubelet uses it, with each call counted by the name that Kubernetes has for it. */
+/**
+ * Wraps the Runtime port so that each call is counted in the kubelet's metrics, under its Kubernetes operation name.
+ */
 import type { EnsuredImage, Runtime } from '#src/base/ports/runtime.ts';
 import type { KubeletMetrics } from './kubelet-metrics.ts';
 
-/** The calls of the Container Runtime Interface, and those of images. */
+/** The Kubernetes operation names for the container and image calls of the CRI. */
 const OPERATIONS = {
   info: 'version',
   ping: 'status',

@@ -26,9 +26,9 @@ export interface ProbeResult {
 export interface KubeletMetrics {
   readonly own: Metrics;
   readonly probes: Metrics;
-  /** A call to the engine. */
+  /** Measures a call to the container engine. */
   operation<T>(type: string, work: () => Promise<T>): Promise<T>;
-  /** One listing of everything in the container engine. */
+  /** Measures one listing of everything in the container engine. */
   relist<T>(work: () => Promise<T>): Promise<T>;
   /** Measures work of a Pod's worker; returns when the work does. */
   pod<T>(type: 'create' | 'update' | 'sync', work: () => T): T;

@@ -1,5 +1,5 @@
 /**
- * /metrics of a kubelet: its counters (kubelet-metrics.ts), and present values, which are read for each scrape.
+ * The kubelet's /metrics page: its counters (kubelet-metrics.ts), and gauges that are read for each scrape.
  * Source: Kubernetes 1.36 pkg/kubelet/metrics, pkg/kubelet/volumemanager/metrics.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -41,7 +41,7 @@ function emitVolumes(metrics: Metrics, pods: readonly MeasuredPod[]): void {
     }
 }
 
-/** A claim of several Pods is one volume. */
+/** Emits the statistics of claims. A claim that several Pods use counts as one volume. */
 function emitClaims(metrics: Metrics, found: { pod: Pod; volumes: VolumeStats[] }[]): void {
   for (const [name, help, valueOf] of SPACE) {
     const gauge = metrics.gauge(`kubelet_volume_stats_${name}`, help, ['namespace', 'persistentvolumeclaim']);
@@ -66,7 +66,7 @@ export async function nodeText(from: PresentValues & { own: Metrics }): Promise<
 }
 
 export async function presentMetrics(from: PresentValues): Promise<Metrics> {
-  // The present values are built again each time, so that those of removed objects vanish.
+  // The gauges are rebuilt each time, so that those of removed objects disappear.
   const now = createMetrics();
   now.gauge('kubelet_node_name', 'The name of this node', ['node']).set({ node: from.nodeName }, 1);
   emitPods(now, from.view);

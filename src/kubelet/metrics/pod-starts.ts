@@ -1,12 +1,12 @@
-/** Measures the time that Pods take until they run, from their status. */
+/** Measures how long Pods take to start running, from their status. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { KubeletMetrics } from './kubelet-metrics.ts';
 
 export interface PodStarts {
-  /** A Pod that this node sees for the first time. */
+  /** Called when this node sees a Pod for the first time. */
   begin(podUid: string): void;
-  /** A status that goes to the API. */
+  /** Called with each status that is sent to the API. */
   look(pod: Pod): void;
   forget(podUid: string): void;
 }
@@ -23,7 +23,7 @@ export function watchStarts(clock: Clock, metrics: Pick<KubeletMetrics, 'podStar
       if (status?.phase !== 'Running') return;
       metrics.podStarted({
         sinceSeen: (clock.monotonicMs() - fromMs) / 1000,
-        // Whole seconds, by the clock of another machine.
+        // The creation time has whole-second precision, and comes from another machine's clock.
         sinceCreated: Math.max(0, (clock.wallMs() - Date.parse(creationTimestamp)) / 1000) || 0,
       });
     },

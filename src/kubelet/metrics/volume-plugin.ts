@@ -1,4 +1,4 @@
-/** The plugin of Kubernetes that a volume is of, as metrics name it. Pure. */
+/** Maps a volume to the name of its Kubernetes volume plugin, as used in metrics. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 
@@ -13,7 +13,7 @@ const PLUGINS = {
   csi: 'csi',
 } as const satisfies Partial<Record<keyof Volume, string>>;
 
-/** The volume of a claim; only its PersistentVolume identifies the plugin. */
+/** The plugin name used for a claim's volume, whose real plugin only its PersistentVolume identifies. */
 const CLAIM = 'persistent-claim';
 
 export function pluginOfVolume(volume: Volume | undefined): string {

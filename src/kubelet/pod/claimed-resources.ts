@@ -18,7 +18,10 @@ export function sumOf(claims: Claimed[]): Claimed {
   return sum;
 }
 
-/** Pure. Undefined if the request fits on the node. `others`: the resources of its other Pods. */
+/**
+ * Checks whether a resize fits on the node, and returns undefined if it does. `others` is the sum for the node's other
+ * Pods. Pure.
+ */
 export function refusalOf(wanted: Claimed, others: Claimed, capacity: Claimed): ResizeView['pending'] {
   for (const [name, key] of [
     ['cpu', 'cpuMillis'],

@@ -1,4 +1,7 @@
-/** Decides what a Pod's containers do next: which start, which stop, and which events the Pod's machine gets. Pure. */
+/**
+ * Decides what a Pod's containers do next: which start, which stop, and which events the Pod's state machine gets.
+ * Pure.
+ */
 import type { PodEvent } from '#actors/pod/pod.ts';
 import { hasSucceeded, isMain, isOver, type Tracked } from './tracked.ts';
 
@@ -8,7 +11,7 @@ export interface Steps {
   event?: PodEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
 }
 
-/** `phase`: the state of the Pod's machine. */
+/** Plans the next steps. `phase` is the state of the Pod's state machine. */
 export function nextSteps(phase: string, containers: readonly Tracked[]): Steps {
   if (phase === 'terminating' || phase === 'expiring') return containers.every(isOver) ? { event: 'STOPPED' } : {};
   if (phase === 'initializing') return initSteps(containers);
@@ -18,7 +21,9 @@ export function nextSteps(phase: string, containers: readonly Tracked[]): Steps 
   return lastSteps(containers);
 }
 
-/** The Pod's work is done or has failed. Sidecars live as long as the containers they serve. */
+/**
+ * The steps once the Pod's work has finished or failed. Sidecars live only as long as the containers that they serve.
+ */
 function lastSteps(containers: readonly Tracked[]): Steps {
   const sidecars = containers.filter((tracked) => tracked.isSidecar && tracked.state.value !== 'done');
   if (sidecars.length === 0) return { event: 'ALL_DONE' };
@@ -26,8 +31,8 @@ function lastSteps(containers: readonly Tracked[]): Steps {
 }
 
 /**
- * Init containers run one after another. A sidecar lets the next begin once it has started; if it ends later, it is started again
- * and holds up no other.
+ * Init containers run one after another. A sidecar lets the next one begin once it has started; if it exits later, it
+ * is restarted and blocks no other container.
  */
 function initSteps(containers: readonly Tracked[]): Steps {
   // In a new sandbox init containers do not run if all main containers are done.
@@ -44,7 +49,7 @@ function initSteps(containers: readonly Tracked[]): Steps {
   return { event: 'INITIALIZED' };
 }
 
-/** Sidecars that were started before the others, and removed or never started while the node was away. */
+/** The sidecars that should already be running, but were removed or never started while the node was down. */
 const lostSidecars = (containers: readonly Tracked[]): Tracked[] =>
   containers.filter(({ isSidecar, state }) => isSidecar && state.value === 'waiting');
 
@@ -60,7 +65,10 @@ function toStart(containers: readonly Tracked[]): Tracked[] {
   return main.slice(0, holding < 0 ? undefined : holding + 1).filter(({ state }) => state.value === 'waiting');
 }
 
-/** A sidecar ends after the containers it serves, and after the sidecars that were started later (KEP-753). */
+/**
+ * Whether a container may be stopped now. A sidecar stops after the containers it serves, and after the sidecars that
+ * were started later (KEP-753).
+ */
 export function isItsTurn(containers: readonly Tracked[], one: Tracked): boolean {
   if (!one.isSidecar) return true;
   const after = containers.slice(containers.indexOf(one) + 1);

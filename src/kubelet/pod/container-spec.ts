@@ -1,4 +1,4 @@
-/** Makes the request to the runtime from a container's spec and its Pod's. */
+/** Builds the runtime request for a container from its spec and its Pod's. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -20,11 +20,11 @@ export interface SpecSources {
   volumes: () => Map<string, string>;
   devices: () => Promise<PodDevices>;
   labels: Record<string, string>;
-  /** The container whose processes it sees; undefined: its own. */
+  /** The container whose process namespace this one shares; undefined if it has its own. */
   target: string | undefined;
 }
 
-/** Faults: KUBELET_CONFIG (CreateContainerConfigError). */
+/** Builds the runtime's ContainerSpec. Faults: KUBELET_CONFIG (CreateContainerConfigError). */
 export async function containerSpec(
   sources: SpecSources,
   from: {
@@ -33,7 +33,7 @@ export async function containerSpec(
     defaults?: ContainerDefaults | undefined;
     cover: (mounts: ContainerMount[]) => Promise<ContainerMount[]>;
     readFile: Volumes['readFile'];
-    /** The changes that device plug-ins want; settings of the Pod win. */
+    /** Returns the changes that device plug-ins request. The Pod's own settings take precedence. */
     grant: () => Promise<Granted | undefined>;
   },
 ): Promise<ContainerSpec> {

@@ -1,4 +1,4 @@
-/** A Pod's activeDeadlineSeconds, counted from its startTime, which a restart of the node does not change. */
+/** Enforces a Pod's activeDeadlineSeconds, counted from its startTime, which a restart of the node does not change. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
@@ -11,12 +11,12 @@ export const DEADLINE_EXCEEDED = {
 };
 
 export interface Deadline {
-  /** The Pod may have been given another one. */
+  /** Checks the deadline again, since the Pod may have been given a new one. */
   look(): void;
   stop(): void;
 }
 
-/** `expire` answers whether the Pod could be ended now, or has ended by itself. */
+/** `expire` returns whether the Pod could be terminated now, or has already ended by itself. */
 export function watchDeadline(clock: Clock, pod: () => Pod, expire: () => boolean): Deadline {
   let timer: Timer | undefined;
   let dueMs: number | undefined;

@@ -1,4 +1,4 @@
-/** postStart and preStop. */
+/** Runs the postStart and preStop hooks of containers. */
 import type { LifecycleHandler } from '#src/api/objects/container.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -10,11 +10,11 @@ import { runCommand } from './run-command.ts';
 interface HookOptions {
   container: ContainerState;
   podIp: string;
-  /** The time after which the hook is given up. */
+  /** The timeout of the hook. */
   limitMs: number;
 }
 
-/** Resolves when the hook has done its work; rejects with what went wrong. */
+/** Runs a hook. Resolves when it has completed, and rejects with the cause if it fails. */
 export async function runHook(kubelet: KubeletParts, hook: LifecycleHandler, options: HookOptions): Promise<void> {
   const { container, limitMs } = options;
   if (hook.sleep) {
@@ -27,7 +27,7 @@ export async function runHook(kubelet: KubeletParts, hook: LifecycleHandler, opt
     if (exitCode !== 0)
       throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');
   } else if (hook.httpGet) {
-    // As in Kubernetes, any answer will do, also an error status.
+    // As in Kubernetes, any response counts as success, even an error status.
     await kubelet.prober.probe({ ...httpTargetOf(hook.httpGet, options.podIp), isHook: true }, limitMs);
   } else {
     throw new Fault('KUBELET_HOOK', 'a hook needs exec, httpGet or sleep', 'never');

@@ -1,4 +1,4 @@
-/** The last transitions of a Pod's machines, for `kontiki actors` and the like. */
+/** Records the most recent transitions of a Pod's state machines, for `kontiki actors` and similar tools. */
 import { formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 

@@ -1,6 +1,7 @@
 /**
- * A container runs on its volumes or not at all. The mounts of CSI drivers are checked before each start of a container and while it runs:
- * a container keeps the file system that it started with, even if that has failed and the volume was mounted again.
+ * Ensures that a container runs only with its volumes intact. The mounts of CSI drivers are checked before each start
+ * of a container and while it runs, because a container keeps the file system that it started with, even if that has
+ * failed and the volume was mounted again.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
@@ -10,24 +11,29 @@ import type { PodSide } from './pod-side.ts';
 import type { Tracked } from './tracked.ts';
 
 const CHECK_MS = 2000;
-/** A container without its volume can save nothing, so it gets little time to end. */
+/**
+ * The grace period of a container that has lost its volume. It is short, because the container cannot save anything.
+ */
 const GRACE_SECONDS_MAX = 5;
 
-/** A volume that fails again within this time, as on a disk that stays full, leaves its containers to their back-off. */
+/**
+ * If a volume fails again within this time, as on a disk that stays full, its containers go through the normal restart
+ * back-off.
+ */
 const AGAIN_MS = 60_000;
 
-/** The file system of each volume, by the volume's name in the Pod. */
+/** The file system identity of each volume, keyed by the volume's name in the Pod. */
 type FileSystems = ReadonlyMap<string, string | undefined>;
 
 export class MountWatch {
   readonly #kubelet: KubeletParts;
   readonly #pod: PodSide;
   readonly #sandbox: PodSandbox;
-  /** What each container had when it was started last. */
+  /** The file systems that each container had when it last started. */
   readonly #startedOn = new Map<Tracked, FileSystems>();
-  /** Adopted while no server answered, so that their volumes are not known yet. */
+  /** The containers that were adopted while no API server responded, so that their volumes are not known yet. */
   readonly #unknown = new Set<Tracked>();
-  /** When a volume of each container has failed last. */
+  /** The time at which a volume of each container last failed. */
   readonly #failedMs = new Map<Tracked, number>();
   #timer: Timer | undefined;
 
@@ -37,7 +43,7 @@ export class MountWatch {
     this.#sandbox = sandbox;
   }
 
-  /** The container runs on from an earlier process of this node. */
+  /** Starts watching a container that kept running from an earlier process of this node. */
   adopt(tracked: Tracked): void {
     const { csi } = this.#kubelet;
     if (csi !== undefined && this.#sandbox.lacksVolumes) {
@@ -48,7 +54,7 @@ export class MountWatch {
     this.#watch(tracked, new Map(noted));
   }
 
-  /** Mounts again what is missing. Faults: KUBELET_VOLUME if the container must not start. */
+  /** Remounts missing volumes before a container starts. Faults: KUBELET_VOLUME if the container must not start. */
   async beforeStart(tracked: Tracked): Promise<void> {
     const { csi } = this.#kubelet;
     if (csi === undefined) return;
@@ -70,7 +76,7 @@ export class MountWatch {
   /** Restarts the container if one of its volumes is not the file system that it started with. */
   check(tracked: Tracked): void {
     const { value: state, context } = tracked.state;
-    // A container that has exited, probably for this reason, need not wait for its back-off.
+    // A container in back-off has probably exited because of the volume, and need not wait out its back-off.
     const failed = ['running', 'backoff'].includes(state) ? this.#failedVolume(tracked) : undefined;
     if (failed === undefined) return;
     const isRestarted = state === 'backoff' || context.restartPolicy !== 'Never';
@@ -83,12 +89,12 @@ export class MountWatch {
       tracked.probeGraceSeconds = Math.min(grace, GRACE_SECONDS_MAX);
       tracked.ready = false;
     } else tracked.timer?.cancel();
-    // UNHEALTHY follows the restart policy, under which a clean exit would count as success.
+    // CHANGED forces a restart. UNHEALTHY follows the restart policy, under which a clean exit would count as success.
     const isAtOnce = isRestarted && !(isAgain && context.restartPolicy === 'Always');
     this.#pod.send(tracked, isAtOnce ? { type: 'CHANGED', message } : { type: 'UNHEALTHY', cause: 'volume', message });
   }
 
-  /** A sentence about the first volume that is not what the container started with. */
+  /** A message about the first volume that is not the file system that the container started with. */
   #failedVolume(tracked: Tracked): string | undefined {
     for (const [name, before] of this.#startedOn.get(tracked) ?? []) {
       const path = this.#sandbox.volumes.get(name);
@@ -98,7 +104,7 @@ export class MountWatch {
     return undefined;
   }
 
-  /** Once for each failure. */
+  /** Reports a volume failure, once per failure. */
   #report(tracked: Tracked, message: string): void {
     this.#startedOn.delete(tracked);
     this.#failedMs.set(tracked, this.#kubelet.clock.monotonicMs());

@@ -6,7 +6,10 @@ import { Fault } from '#src/base/fault.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { expandAll } from '../spec/environment.ts';
 
-/** These volumes are read-only: a change would be made to the Pod's own copy, and be undone by the next change of the source. */
+/**
+ * Whether the node writes a volume's files from API objects. Such volumes are read-only, because a change would affect
+ * only the Pod's own copy, and be undone by the next change of the source.
+ */
 const isWritten = (volume: Volume | undefined): boolean =>
   (volume?.configMap ?? volume?.secret ?? volume?.downwardAPI ?? volume?.projected) !== undefined;
 
@@ -27,7 +30,7 @@ export function volumeDevicesOf(
   });
 }
 
-/** `volumes`: the path of each on this host. Faults: KUBELET_CONFIG. */
+/** The mounts of a container. `volumes` maps each volume to its path on this host. Faults: KUBELET_CONFIG. */
 export function mountsOf(
   pod: Pod,
   container: Container,

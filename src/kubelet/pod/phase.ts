@@ -1,4 +1,7 @@
-/** The phase of a Pod, from the state of its machine and the outcomes of its containers (actors/container/outcome.ts). Pure. */
+/**
+ * Computes the phase of a Pod from the state of its state machine and the outcomes of its containers
+ * (actors/container/outcome.ts). Pure.
+ */
 import { isSuccess, type StopCause } from '#actors/container/outcome.ts';
 import { OVER_STATES } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -18,7 +21,7 @@ interface PodFacts {
   machine: string;
   containers: readonly ContainerFacts[];
   initialized: boolean;
-  /** Set if the node has ended the Pod before its time. */
+  /** Set if the node has terminated the Pod early. */
   ending: object | undefined;
 }
 
@@ -29,12 +32,12 @@ const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
   previous !== undefined || (current !== undefined && current.state !== 'created');
 
 /**
- * A Pod has a final phase exactly when its machine runs nothing any more. Not earlier: schedulers take the resources of a finished
- * Pod for free, while its sidecar may still work. Not later: a Job waits for the final phase of a deleted Pod, also of one whose
- * containers never started.
+ * A Pod has a final phase exactly when its state machine runs nothing any more. It must not be earlier, because
+ * schedulers treat a finished Pod's resources as free while its sidecar may still be working. It must not be later,
+ * because a Job waits for the final phase of a deleted Pod, even one whose containers never started.
  */
 export function phaseOf({ pod, machine, containers, initialized, ending }: PodFacts): string {
-  // Succeeded and Failed are final, whichever part wrote them.
+  // Succeeded and Failed are final, whichever component wrote them.
   if (hasEnded(pod)) return pod.status?.phase ?? 'Failed';
   const main = containers.filter(({ isInit, isEphemeral }) => !isInit && !isEphemeral);
   if (!OVER_STATES.includes(machine)) return initialized && main.every(hasStartedOnce) ? 'Running' : 'Pending';

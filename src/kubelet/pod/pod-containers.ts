@@ -1,6 +1,6 @@
 /**
- * Carries out the intents of the machines of a Pod's containers: it starts, probes and stops them, and returns the runtime's
- * answers as events.
+ * Executes the intents of the state machines of a Pod's containers: it starts, probes and stops the containers, and
+ * feeds the runtime's responses back as events.
  */
 import type { ContainerIntent } from '#actors/container/container.ts';
 import { goDuration } from '#src/api/human-duration.ts';
@@ -20,10 +20,10 @@ import type { PodSandbox } from './pod-sandbox.ts';
 import { labelsOf, type PodSide } from './pod-side.ts';
 import { startProbes } from './probes.ts';
 
-/** The time that a hook may take before its container is given up. Kubernetes has no such limit, and hangs. */
+/** The timeout of a postStart hook, after which its container is given up. Kubernetes has no such limit, and hangs. */
 const POST_START_MS_MAX = 600_000;
 const GRACE_SECONDS_DEFAULT = 30;
-/** As in Kubernetes, a container gets its stop signal even if its Pod has no grace period. */
+/** The minimum grace period. As in Kubernetes, a container gets its stop signal even if its Pod has no grace period. */
 export const GRACE_SECONDS_MIN = 1;
 
 export class PodContainers {
@@ -31,7 +31,7 @@ export class PodContainers {
   readonly #pod: PodSide;
   readonly #sandbox: PodSandbox;
   readonly #mounts: MountWatch;
-  /** Wall ms. */
+  /** The wall-clock deadline in ms of a termination that began before this process started. */
   readonly #dueMs: number | undefined;
 
   constructor(kubelet: KubeletParts, pod: PodSide, sandbox: PodSandbox) {
@@ -42,7 +42,7 @@ export class PodContainers {
     this.#dueMs = endBegunBefore(pod.pod);
   }
 
-  /** Go on with what was under way in an earlier life of this node. */
+  /** Resumes what was in progress in an earlier process of this node. */
   resume(tracked: Tracked): void {
     const { state, current } = tracked;
     if (state.value === 'running' && current) {
@@ -61,17 +61,18 @@ export class PodContainers {
     }
   }
 
-  /** The runtime says that something changed, or it is time to look. */
+  /** Updates the containers from a runtime listing, after a runtime event or a periodic resync. */
   observe(seen: RuntimeView): void {
     for (const tracked of this.#pod.containers) {
-      // The engine may have created a container whose answer was lost. It would block the next try of the same attempt.
+      // The engine may have created a container although its response was lost. That container would block the next try
+      // of the same attempt.
       if (tracked.state.value === 'failing')
         tracked.leftover ??= seen.containers.find(
           ({ name, state }) => name === tracked.spec.name && state === 'created',
         )?.id;
       const now = seen.containers.find((state) => state.id === tracked.current?.id);
       if (!tracked.current || tracked.current.state === 'exited') continue;
-      // Lists that were begun before the container was known are silent about it, or show it before its start.
+      // A listing that began before the container was known omits it, or shows it before its start.
       if (tracked.knownAtMs >= seen.takenAtMs) continue;
       // A container that cannot be inspected, or is being removed, keeps its last state.
       if (now && now.state !== 'unknown') tracked.current = now;
@@ -80,7 +81,10 @@ export class PodContainers {
     }
   }
 
-  /** The container was removed behind the back of this node (`docker rm -f`), and its end was not reported. */
+  /**
+   * Handles a container that was removed without this node's knowledge (`docker rm -f`), and whose exit was not
+   * reported.
+   */
   #vanished(tracked: Tracked): void {
     if (!tracked.current || tracked.current.state === 'exited') return;
     this.exited(tracked, {
@@ -93,17 +97,17 @@ export class PodContainers {
     });
   }
 
-  /** Go on with containers that waited for another one to end. */
+  /** Continues stopping the containers that were waiting for another one to exit. */
   proceed(): void {
     for (const { stop } of this.#pod.containers) stop?.proceed();
   }
 
-  /** The Pod was deleted again, with less time. */
+  /** Shortens the grace period, when the Pod was deleted again with a shorter one. */
   shorten(graceSeconds: number): void {
     for (const { stop } of this.#pod.containers) stop?.shorten(graceSeconds * 1000);
   }
 
-  /** The Pod has a new spec: a container whose image is another one is recreated, whatever its restart policy. */
+  /** Applies a new container spec. A container whose image has changed is recreated, whatever its restart policy. */
   takeSpec(tracked: Tracked, spec: Container): void {
     const isImageNew = tracked.spec.image !== spec.image;
     tracked.spec = resolveContainer(spec);
@@ -134,7 +138,7 @@ export class PodContainers {
         tracked.timer = this.#kubelet.clock.after(intent.delayMs, () =>
           this.#pod.send(tracked, { type: 'TIMER.backoff' }),
         );
-        // A container that could not even start says why instead.
+        // A container that could not even start keeps its own failure message instead.
         if (tracked.state.value === 'backoff' && intent.delayMs > 0 && tracked.state.context.reason === '') {
           const { name = '', namespace = '' } = this.#pod.pod.metadata;
           const message = `back-off ${goDuration(intent.delayMs)} restarting failed container=${tracked.spec.name} pod=${name}_${namespace}(${this.#pod.uid})`;
@@ -153,7 +157,7 @@ export class PodContainers {
   async #start(tracked: Tracked, attempt: number): Promise<void> {
     const sandbox = this.#sandbox.state;
     if (!sandbox) {
-      // Lost since the intent: all of the Pod starts over, or ends here if it is stopping.
+      // The sandbox was lost since the intent was issued. The whole Pod starts over, or ends here if it is stopping.
       if (tracked.state.value === 'stopping') this.#pod.send(tracked, { type: 'FAILED', reason: '', message: '' });
       return;
     }
@@ -175,7 +179,7 @@ export class PodContainers {
         tracked.state.context.reason.startsWith('ErrImage') || tracked.state.context.reason === 'ImagePullBackOff',
       dismissed,
       event: (type, reason, message) => this.#pod.reports.event(type, reason, message, tracked),
-      // If no attempt has ended since, as in a new sandbox, the previous one is still the last.
+      // If no attempt has exited since, as in a new sandbox, the previous one is still the last.
       superseded: tracked.current?.state === 'exited' ? tracked.previous : undefined,
       replaced: tracked.current,
       leftover: tracked.leftover,
@@ -194,11 +198,11 @@ export class PodContainers {
       return;
     }
     const hasEnded = result.state.state === 'exited';
-    // It has run, however short that was, and its status says so first.
+    // The container has run, however briefly, so its status first shows it as running.
     this.#take(tracked, hasEnded ? { ...result.state, state: 'running' } : result.state);
     tracked.applied = allocated;
     this.#pod.send(tracked, { type: 'STARTED', atMs: result.state.startedAtMs ?? this.#kubelet.clock.wallMs() });
-    // The state of the machine is read again: a stop may have been requested while this was under way.
+    // The machine's state is read again, because a stop may have been requested during the start.
     if (hasEnded) this.exited(tracked, result.state);
     else if (tracked.state.value === 'stopping') this.#stop(tracked, '');
     else if (tracked.state.value === 'running') this.#pod.tasks.run(() => this.#begin(tracked, result.state));
@@ -206,7 +210,7 @@ export class PodContainers {
     this.#mounts.check(tracked);
   }
 
-  /** A new attempt, known to the runtime. */
+  /** Records a new attempt that the runtime has created. */
   #take(tracked: Tracked, state: ContainerState): void {
     if (tracked.current?.state === 'exited') tracked.previous = tracked.current;
     tracked.current = state;
@@ -215,7 +219,7 @@ export class PodContainers {
     tracked.ready = false;
   }
 
-  /** The container runs: first its hook is called, then the probes begin. A hook that fails ends the container. */
+  /** Runs a started container's postStart hook, and then starts its probes. A failed hook stops the container. */
   async #begin(tracked: Tracked, current: ContainerState): Promise<void> {
     const isThis = (): boolean =>
       !this.#pod.closed && tracked.current?.id === current.id && tracked.state.value === 'running';
@@ -241,11 +245,11 @@ export class PodContainers {
       this.#pod.progress();
     }
     this.#probe(tracked, current);
-    // The container may have been given another image while it was made.
+    // The container's image may have been changed while it was being created.
     this.#replaceIfChanged(tracked);
   }
 
-  /** The running container whose processes an ephemeral one wants to see. */
+  /** The running container whose processes an ephemeral container targets. */
   #targetOf({ spec, isEphemeral }: Tracked): string | undefined {
     const name = isEphemeral ? (spec as EphemeralContainer).targetContainerName : undefined;
     const target = name ? this.#pod.containers.find((one) => one.spec.name === name)?.current : undefined;
@@ -295,7 +299,7 @@ export class PodContainers {
 
   #stop(tracked: Tracked, why: string): void {
     const { current } = tracked;
-    // Being created: #start stops the resulting container, or reports that none was created.
+    // The container is still being created. #start stops the resulting container, or reports that none was created.
     if (current?.state !== 'running') {
       tracked.dismiss?.();
       return;

@@ -1,4 +1,4 @@
-/** Takes back what a Pod had on this node: when it has finished, when its sandbox was lost, and when it was deleted. */
+/** Releases what a Pod had on this node: when it has finished, when its sandbox was lost, and when it was deleted. */
 import { isApiError } from '#src/api/api-error.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -10,7 +10,7 @@ import { loseSandbox, type Tracked } from './tracked.ts';
 
 const FORGET_RETRY_MS = 1000;
 
-/** The Pod as if it were deleted in the API. */
+/** A copy of the Pod as if it had been deleted in the API. */
 export function deletedPod(pod: Pod, graceSeconds: number, wallMs: number): Pod {
   const { metadata } = pod;
   const deletionGracePeriodSeconds = Math.min(metadata.deletionGracePeriodSeconds ?? Infinity, graceSeconds);
@@ -31,8 +31,8 @@ export class PodRemoval {
   }
 
   /**
-   * The Pod has finished. The volumes of an evicted Pod are removed, as in Kubernetes: on a full disk the next Pod would
-   * otherwise be evicted for them.
+   * Releases the resources of a finished Pod. The volumes of an evicted Pod are removed too, as in Kubernetes, because
+   * on a full disk the next Pod would otherwise be evicted for them.
    */
   async retire(isEvicted: boolean): Promise<void> {
     await this.#sandbox.retire();
@@ -50,7 +50,7 @@ export class PodRemoval {
     await this.#sandbox.cleanUp();
   }
 
-  /** Deletes the Pod from the API, again and again until that was answered. Then it calls `forgotten`. */
+  /** Deletes the Pod from the API, retrying until it gets a response, and then calls `forgotten`. */
   async forget(pod: Pod, forgotten: () => void): Promise<void> {
     if (await deleteFromApi(this.#kubelet, pod)) forgotten();
     else if (!this.#stopped)
@@ -66,8 +66,8 @@ export class PodRemoval {
 }
 
 /**
- * The delete with grace 0 that takes a Pod out of the API once nothing of it is left on its node.
- * False: the API does not answer; to be tried again.
+ * Deletes a Pod from the API with a grace period of 0, once nothing of it is left on its node. Returns false if the API
+ * does not respond, so that the caller must retry.
  */
 export async function deleteFromApi({ client, log }: KubeletParts, { metadata }: Pod): Promise<boolean> {
   const { namespace = '', name = '', uid = '' } = metadata;

@@ -1,4 +1,6 @@
-/** The reports of a Pod's worker to other parts: Events, the status, and the facts that containers get. */
+/**
+ * What a Pod's worker reports to other components: Events, the Pod's status, and the information that containers get.
+ */
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
 import { secondAddress } from '#src/api/second-family.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
@@ -8,13 +10,13 @@ import type { PodFacts, References } from '../spec/environment.ts';
 import { type Ending, podStatus, type ResizeView, sameStatus } from './status.ts';
 import { isInitialized, type Tracked, viewOf } from './tracked.ts';
 
-/** The Pod that the reports are about. Its fields are read again each time. */
+/** Accessors for the Pod that the reports are about; they are called again for each report. */
 export interface Subject {
   pod: () => Pod;
   sandbox: () => SandboxState | undefined;
 }
 
-/** A container runs that counts one more restart than before. */
+/** Whether a container is running with a higher restart count than before. */
 function hasRestarted(before: PodStatus | undefined, { containerStatuses = [] }: PodStatus): boolean {
   return containerStatuses.some(
     ({ name, restartCount, state }) =>
@@ -60,7 +62,7 @@ export class PodReports {
     return this.#kubelet.references(this.#subject.pod().metadata.namespace ?? '', options);
   }
 
-  /** The Pod with its new status, which is on its way to the API; undefined when nothing has changed. */
+  /** Sends the Pod's new status to the API, and returns the Pod with that status; undefined if nothing has changed. */
   status(seen: {
     machine: string;
     containers: readonly Tracked[];

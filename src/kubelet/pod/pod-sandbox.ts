@@ -1,4 +1,4 @@
-/** The sandbox of one Pod with its network and volumes: made, adopted, given back, cleaned up. */
+/** Creates, adopts, releases and cleans up the sandbox of one Pod, with its network and volumes. */
 import { secondAddress } from '#src/api/second-family.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
@@ -37,10 +37,16 @@ const TOKEN_STALE: ExpiringProblemKind = {
 const VOLUME_REFRESH_MS = 20_000;
 /** If the engine fails to stop a sandbox, the stop is retried at this interval, not on every check. */
 const RETIRE_RETRY_MS = 10_000;
-/** A program that an earlier life of this node has started may wait for its network, for ten minutes at most. */
+/**
+ * The retry interval for connecting an adopted Pod. A program that an earlier process of this node started may be
+ * waiting for its network, for ten minutes at most.
+ */
 const CONNECT_RETRY_MS = 1000;
 const CONNECT_MS_MAX = 600_000;
-/** Packets that a program has sent before its end may still be on their way. Kubernetes takes about as long for other reasons. */
+/**
+ * The delay before a finished Pod's network is removed, because its last packets may still be in flight. Kubernetes
+ * takes about as long for other reasons.
+ */
 const LAST_SENT_MS = 500;
 
 export class PodSandbox {
@@ -48,8 +54,8 @@ export class PodSandbox {
   readonly #pod: PodSide;
   #state: SandboxState | undefined;
   /**
-   * Lost sandboxes. Their ended containers stay for the sake of their logs (`kubectl logs --previous`), until this sandbox is
-   * lost, too.
+   * The Pod's lost sandboxes. Their exited containers are kept for their logs (`kubectl logs --previous`) until the
+   * current sandbox is lost too.
    */
   #earlier: { id: string; isOver: boolean }[];
   #madeAtMs = -Infinity;
@@ -59,7 +65,7 @@ export class PodSandbox {
   #devices: PodDevices = NO_DEVICES;
   readonly #tokens: PodTokens;
 
-  /** `seen`: all that the runtime has of this Pod. */
+  /** `seen` holds everything that the runtime has of this Pod. */
   constructor(kubelet: KubeletParts, pod: PodSide, seen: RuntimeView) {
     this.#kubelet = kubelet;
     this.#pod = pod;
@@ -84,13 +90,13 @@ export class PodSandbox {
     return this.#state?.state === 'ready';
   }
 
-  /** The engine did not confirm that it stopped when the Pod finished, and the stop may be retried. */
+  /** True if the engine did not confirm that the sandbox stopped when the Pod finished, and it is time to retry. */
   get isLeft(): boolean {
     const sinceMs = this.#kubelet.clock.monotonicMs() - this.#retiredAtMs;
     return this.isReady && sinceMs >= RETIRE_RETRY_MS && sinceMs < Infinity;
   }
 
-  /** Monotonic ms; lists that were begun before say nothing of it. */
+  /** When the sandbox was created, in monotonic ms. Listings that began earlier say nothing about it. */
   get madeAtMs(): number {
     return this.#madeAtMs;
   }
@@ -101,19 +107,19 @@ export class PodSandbox {
   }
 
   /**
-   * The Pod's devices. After a restart of the node their driver may come back later than the Pod is adopted: then they are
-   * requested again.
+   * The Pod's devices. After a restart of the node their driver may register only after the Pod is adopted, so they are
+   * requested again if necessary.
    */
   async devices(): Promise<PodDevices> {
     if (this.#devices === NO_DEVICES) this.#devices = await this.#kubelet.devices.prepare(this.#pod.pod);
     return this.#devices;
   }
 
-  /** Take over a sandbox that runs on from an earlier life of this node. */
+  /** Takes over a sandbox that kept running from an earlier process of this node. */
   async adopt(): Promise<void> {
     const { addresses, log } = this.#kubelet;
     if (this.#state?.ip !== undefined) addresses.adopt(this.#pod.uid, this.#state.ip);
-    // No part needs the success of the others: the network needs no API, and volumes are tried again.
+    // Each step runs even if the others fail, since the network needs no API, and volumes are retried.
     for (const part of [
       () => this.#makeFolder(),
       () => this.#mountEach({ anew: true, isRunning: true }),
@@ -141,8 +147,8 @@ export class PodSandbox {
   }
 
   /**
-   * Mounts the volumes, and returns a sentence for each that failed. `anew`: the sources are read again and written in any case;
-   * otherwise the local state will do.
+   * Mounts the volumes, and returns a message for each that failed. With `anew`, the sources are reread and always
+   * written; otherwise the local state is used.
    */
   async #mount({ anew, isRunning = false }: { anew: boolean; isRunning?: boolean }): Promise<string[]> {
     const side = this.#pod;
@@ -172,23 +178,29 @@ export class PodSandbox {
     return failures;
   }
 
-  /** Mount the volumes of a Pod that runs: a broken one is reported, and is no reason to end the Pod. */
+  /** Mounts the volumes of a running Pod. A broken volume is reported, and is no reason to terminate the Pod. */
   async #mountEach(options: { anew: boolean; isRunning?: boolean }): Promise<void> {
     for (const failure of await this.#mount(options)) this.#pod.reports.event('Warning', 'FailedMount', failure);
   }
 
-  /** A volume could not be mounted for a Pod that has its sandbox. */
+  /** True if a volume could not be mounted for a Pod that has its sandbox. */
   get lacksVolumes(): boolean {
     return [...usedVolumes(this.#pod.pod)].some((name) => !this.#mounted.paths.has(name));
   }
 
-  /** These volumes have lost their mounts. Those that cannot be mounted again are reported, and missing from `volumes`. */
+  /**
+   * Remounts volumes that have lost their mounts. Those that cannot be mounted again are reported, and are missing from
+   * `volumes`.
+   */
   async mountAgain(names: readonly string[]): Promise<void> {
     for (const name of names) this.#mounted.paths.delete(name);
     await this.#mountEach({ anew: false });
   }
 
-  /** ConfigMaps, Secrets and the like change while the Pod runs; and what could not be made before may be now. */
+  /**
+   * Refreshes the volumes periodically, because ConfigMaps, Secrets and the like change while the Pod runs, and a
+   * failed mount may now succeed.
+   */
   refreshVolumes(): void {
     const { clock, log } = this.#kubelet;
     if ((this.#pod.pod.spec?.volumes ?? []).length === 0) return;
@@ -209,7 +221,7 @@ export class PodSandbox {
     this.#timer?.cancel();
   }
 
-  /** False if it could not be created; the failure has been reported. */
+  /** Creates the sandbox. Returns false if that failed; the failure has already been reported. */
   async prepare(attempt: number): Promise<boolean> {
     const { runtime, addresses, config } = this.#kubelet;
     const { pod, uid } = this.#pod;
@@ -254,13 +266,13 @@ export class PodSandbox {
         node: config.nodeName,
         error: messageOf(error),
       });
-      if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // Retried by the next sweep for orphans.
+      if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // The next sweep for orphans retries the removal.
       this.#state = undefined;
       return false;
     }
   }
 
-  /** The handler that the Pod's RuntimeClass names; '' is the engine's ordinary one. */
+  /** The handler that the Pod's RuntimeClass names; '' is the engine's default handler. */
   async #handler(): Promise<string | undefined> {
     const name = this.#pod.pod.spec?.runtimeClassName;
     if (!name) return undefined;
@@ -274,8 +286,8 @@ export class PodSandbox {
   }
 
   /**
-   * Connects the network. Without a path there is nothing to connect yet: the container that brings the network is connected
-   * with its start.
+   * Connects the network. Without a namespace path there is nothing to connect yet; the container that owns the network
+   * is connected when it starts.
    */
   async #attach(): Promise<void> {
     if (this.#state?.netnsPath !== undefined) await this.connect(this.#state.netnsPath);
@@ -296,7 +308,8 @@ export class PodSandbox {
       this.#pod.tasks.run(async () => {
         if (this.#pod.closed || !this.isReady || clock.monotonicMs() > endMs) return;
         try {
-          // Another container may have come meanwhile, and the pid of the last one may belong to another process.
+          // The path is looked up again, because another container may have started in the meantime, and the previous
+          // one's pid may have been reused.
           const { sandboxes } = await this.#kubelet.runtimeView();
           const netnsPath = sandboxes.find(({ id }) => id === this.#state?.id)?.netnsPath;
           if (netnsPath !== undefined) await this.connect(netnsPath);
@@ -319,7 +332,9 @@ export class PodSandbox {
     await this.#kubelet.dataplane.attachPod({ podUid: this.#pod.uid, ip, ...ip6, netnsPath });
   }
 
-  /** Forget the sandbox. The returned function ends what is left of a lost one, and removes the one before. */
+  /**
+   * Forgets the sandbox. The returned function stops what is left of the lost sandbox, and removes the one before it.
+   */
   forget(): () => Promise<void> {
     const { runtime, dataplane, log } = this.#kubelet;
     const lost = this.#state;
@@ -328,16 +343,19 @@ export class PodSandbox {
     this.#state = undefined;
     this.#earlier = [{ id: lost.id, isOver: false }];
     return async () => {
-      await dataplane.detachPod(this.#pod.uid).catch(() => undefined); // The link went with its namespace.
+      await dataplane.detachPod(this.#pod.uid).catch(() => undefined); // The link was already removed with its namespace.
       for (const { id } of old)
         await runtime
           .removeSandbox(id)
           .catch((error: unknown) => log.warn('a lost sandbox stays', { sandbox: id, error: messageOf(error) }));
-      await this.#endEarlier().catch(() => undefined); // The next try reports the error, before it makes another sandbox.
+      await this.#endEarlier().catch(() => undefined); // The next try reports the error before it creates another sandbox.
     };
   }
 
-  /** Stops earlier sandboxes and all that still runs in them: together with a new one the Pod would run twice. */
+  /**
+   * Stops earlier sandboxes and everything that still runs in them, because together with a new one the Pod would run
+   * twice.
+   */
   async #endEarlier(): Promise<void> {
     for (const one of this.#earlier) {
       if (one.isOver) continue;
@@ -360,7 +378,7 @@ export class PodSandbox {
     const warn = (message: string, error: unknown): void =>
       log.warn(message, { pod: this.#pod.pod.metadata.name, error: messageOf(error) });
     if (isFirst && sandbox.ip !== undefined) await pause(clock, LAST_SENT_MS);
-    // Cleaned up meanwhile, or left to the next life of the node.
+    // The Pod was cleaned up in the meantime, or is left to the node's next process.
     if (this.#pod.closed) return;
     try {
       await dataplane.detachPod(this.#pod.uid);
@@ -378,7 +396,7 @@ export class PodSandbox {
         warn('a finished pod has not given all of its volumes and devices back yet', result.reason);
   }
 
-  /** Remove everything that the runtime has of this Pod. */
+  /** Removes everything that the runtime has of this Pod. */
   async cleanUp(): Promise<void> {
     const { runtime, dataplane, addresses } = this.#kubelet;
     const { uid } = this.#pod;
@@ -395,7 +413,7 @@ export class PodSandbox {
   }
 }
 
-/** Reason and message of the Event, in Kubernetes' words. */
+/** The reason and message of the Event for a failure, in Kubernetes' wording. */
 function failureOf(error: unknown): [reason: string, message: string] {
   if (isFault(error, 'KUBELET_VOLUME')) return ['FailedMount', messageOf(error)];
   if (isFault(error, 'KUBELET_DEVICES'))

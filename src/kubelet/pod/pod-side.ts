@@ -1,4 +1,4 @@
-/** The side of a Pod's worker that its parts see: the sandbox and the containers. */
+/** The interface of a Pod's worker that its components, the sandbox and the containers, depend on. */
 import type { ContainerEvent } from '#actors/container/container.ts';
 import type { PodEvent } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -14,21 +14,21 @@ export interface PodSide {
   readonly uid: string;
   readonly pod: Pod;
   readonly containers: readonly Tracked[];
-  /** The worker has ended, and nothing is left to do. */
+  /** True once the worker has finished and nothing is left to do. */
   readonly closed: boolean;
-  /** The state of the Pod's machine. */
+  /** The state of the Pod's state machine. */
   readonly phase: string;
   readonly reports: PodReports;
   readonly tasks: PodTasks;
   readonly ending: PodEnding;
   readonly stops: StopRecord;
-  /** Sends an event to the machine of the Pod. */
+  /** Sends an event to the Pod's state machine. */
   dispatch(event: PodEvent): void;
-  /** Sends an event to the machine of a container. */
+  /** Sends an event to a container's state machine. */
   send(tracked: Tracked, event: ContainerEvent): void;
-  /** Looks at the other containers: they may wait for what has just happened. */
+  /** Re-evaluates the other containers, which may be waiting for what has just happened. */
   progress(): void;
-  /** The status may have changed. */
+  /** Reports the Pod's status, which may have changed. */
   report(): void;
 }
 
@@ -44,16 +44,16 @@ export function labelsOf({ config }: KubeletParts, { metadata }: Pod): Record<st
 }
 
 export const EVICTED = 'Evicted';
-/** States of the Pod's machine in which it has ended, or is about to. */
+/** The states of the Pod's state machine in which the Pod has ended, or is about to. */
 const ENDED = ['finished', 'terminating', 'cleaning', 'cleaningLater', 'gone'];
 
 /** The containers of the Pod (pod-containers.ts). */
 interface Stoppable {
-  /** Those that are being stopped get no more than this time. */
+  /** Caps the remaining grace period of the containers that are being stopped. */
   shorten(graceSeconds: number): void;
 }
 
-/** The end of a Pod before its time: its deadline has passed, the node runs short, or the node rejects it. */
+/** Terminates a Pod early: because its deadline has passed, the node is under pressure, or the node rejects it. */
 export class PodEnding {
   readonly #pod: PodSide;
   readonly #containers: Stoppable;
@@ -65,16 +65,17 @@ export class PodEnding {
     this.#reason = pod.stops.pod?.ending;
   }
 
-  /** The reason why the Pod is ended before its time. */
+  /** The reason why the Pod is terminated early. */
   get reason(): Ending | undefined {
     return this.#reason;
   }
 
-  /** Returns false if the Pod cannot be ended now, between two sandboxes; the caller asks again later. */
+  /** Terminates the Pod. Returns false if that is not possible now, between two sandboxes; the caller retries later. */
   expire(ending: Ending, graceSeconds?: number): boolean {
     if (ENDED.includes(this.#pod.phase)) return true;
     if (this.#pod.phase === 'lost') return false;
-    // A static Pod starts again with its node, since no controller would replace it.
+    // The termination of a static Pod is not recorded: it starts again with its node, since no controller would replace
+    // it.
     if (this.#reason === undefined && !isStatic(this.#pod.pod)) this.#pod.stops.recordPod(ending, graceSeconds);
     this.#reason ??= ending;
     this.#pod.dispatch({ type: 'EXPIRED' });
@@ -86,12 +87,12 @@ export class PodEnding {
     return isEnding;
   }
 
-  /** Ends the Pod for a reason of the node: it has failed then, whatever its containers say. */
+  /** Terminates the Pod for a reason of the node. It then counts as failed, whatever its containers' exit codes are. */
   endEarly(ending: Ending, graceSeconds: number): void {
     if (this.#reason === undefined && this.expire(ending, graceSeconds)) this.#containers.shorten(graceSeconds);
   }
 
-  /** This node will never run the Pod. */
+  /** Rejects the Pod, which this node will never run. */
   reject(reason: string, message: string): void {
     this.#pod.reports.event('Warning', reason, message);
     this.#reason ??= { reason, message: `Pod was rejected: ${message}`, isRejection: true };

@@ -1,4 +1,7 @@
-/** The asynchronous work for one Pod. A clean-up waits for what is being made, and would else leave it behind. */
+/**
+ * Tracks the asynchronous work for one Pod. A clean-up waits for what is still being created, because it would
+ * otherwise leave that behind.
+ */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -13,7 +16,7 @@ const STEP_FAILS: ExpiringProblemKind = {
 export class PodTasks {
   readonly #log: Log;
   readonly #podName: string;
-  /** Sandboxes and containers that are being made. */
+  /** The creations of sandboxes and containers that are in progress. */
   readonly #making = new Set<Promise<void>>();
 
   constructor(log: Log, podName: string) {
@@ -21,12 +24,12 @@ export class PodTasks {
     this.#podName = podName;
   }
 
-  /** Starts an asynchronous intent; an error that it throws is a mistake of ours, and is loud. */
+  /** Starts an asynchronous intent. An error that it throws is a bug, and is reported prominently. */
   run(work: () => Promise<void>): void {
     void this.#end(work);
   }
 
-  /** The same for work that makes sandboxes and containers. */
+  /** Like `run`, for work that creates sandboxes and containers, which `made` waits for. */
   make(work: () => Promise<void>): void {
     const making = this.#end(work);
     this.#making.add(making);

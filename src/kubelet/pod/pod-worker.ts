@@ -1,8 +1,9 @@
 /**
- * Manages one Pod: steps the machines of the Pod and its containers, performs their intents through the runtime, and answers with
- * events. All its state can be derived again from the Pod and from the runtime's containers.
- * Read next: pod-sandbox.ts, pod-containers.ts, pod-removal.ts (what is done), tracked.ts (which container comes next),
- * pod-side.ts (what is reported).
+ * Manages one Pod: steps the state machines of the Pod and its containers, performs their intents through the runtime,
+ * and feeds the results back as events. All its state can be derived again from the Pod and from the runtime's
+ * containers.
+ * Read next: pod-sandbox.ts, pod-containers.ts, pod-removal.ts (the operations), tracked.ts (the state of each
+ * container), pod-reports.ts (what is reported).
  */
 import { containerStepper, type ContainerEvent } from '#actors/container/container.ts';
 import {
@@ -47,7 +48,7 @@ const NOT_CLEANED: ExpiringProblemKind = {
 
 export class PodWorker implements PodSide {
   readonly uid: string;
-  /** The node has taken this Pod, now or before it was restarted. */
+  /** True if the node has admitted this Pod, in this process or before a restart. */
   isAdmitted: boolean;
   readonly #kubelet: KubeletParts;
   #pod: Pod;
@@ -67,7 +68,7 @@ export class PodWorker implements PodSide {
   readonly #removal: PodRemoval;
   #handling = 0;
   #closed = false;
-  /** The Pod is gone from the API, so its clean-up has nothing to delete there. */
+  /** True if the Pod no longer exists in the API, so that its clean-up has nothing to delete there. */
   #goneFromApi = false;
   #isWithdrawn = false;
 
@@ -95,7 +96,7 @@ export class PodWorker implements PodSide {
       ...kubelet,
       pod: () => this.#pod,
       containers: () => this.#running(),
-      // All Pods share the disk, so there is no grace period.
+      // The eviction has no grace period, because all Pods share the disk.
       evict: ({ signal, message }) => {
         kubelet.metrics.evicted(signal);
         this.ending.endEarly({ reason: EVICTED, message }, 0);
@@ -112,7 +113,7 @@ export class PodWorker implements PodSide {
     });
   }
 
-  /** Begin to act; a Pod whose containers run on is adopted as it is. */
+  /** Starts managing the Pod. A Pod whose containers kept running is adopted as it is. */
   async activate(): Promise<void> {
     const derived = this.#state;
     if (this.#sandbox.isReady) {
@@ -122,7 +123,7 @@ export class PodWorker implements PodSide {
     this.#journal.note('derive', '', this.#state.value);
     for (const tracked of this.containers) this.#parts.resume(tracked);
     this.#startEphemeral();
-    // Deleted or lost in the meantime: the transition has given its intents already.
+    // If the Pod was deleted or lost in the meantime, that transition has already issued its intents.
     if (this.#state === derived) for (const intent of entryIntents(derived)) this.#perform(intent);
     const graceSeconds = this.stops.pod?.graceSeconds;
     if (graceSeconds !== undefined) this.#parts.shorten(graceSeconds);
@@ -132,7 +133,7 @@ export class PodWorker implements PodSide {
     this.#sizeLimits.start();
   }
 
-  /** The stored Pod changed. */
+  /** Handles a change of the Pod in the API. */
   update(pod: Pod): void {
     const { deletionTimestamp: before, deletionGracePeriodSeconds: graceBefore = Infinity } = this.#pod.metadata;
     this.#pod = pod;
@@ -144,31 +145,32 @@ export class PodWorker implements PodSide {
     this.#resize.look();
     const { deletionTimestamp, deletionGracePeriodSeconds: grace = Infinity } = pod.metadata;
     if (deletionTimestamp !== undefined && before === undefined) this.dispatch({ type: 'DELETE' });
-    // The shorter grace period also holds for containers that were ending already, for another reason.
+    // A shorter grace period also applies to containers that were already stopping for another reason.
     if (deletionTimestamp !== undefined && grace < graceBefore) this.#parts.shorten(Math.max(grace, GRACE_SECONDS_MIN));
     this.#heedPhase();
     this.report();
     this.#deadline.look();
   }
 
-  /** Ends the Pod if another client has set a final phase: the Pod may have been replaced since. */
+  /** Terminates the Pod if another client has set a final phase, because the Pod may have been replaced since. */
   #heedPhase(): void {
     if (hasEnded(this.#pod) && !this.isOver && !this.isEnding) this.dispatch({ type: 'EXPIRED' });
   }
 
-  /** The API has no such Pod any more: end it here too. */
+  /** Terminates the Pod because it no longer exists in the API. */
   end(): void {
     if (this.#goneFromApi) return;
     this.#goneFromApi = true;
-    // Removing its file is the ordinary way to end a static Pod; to delete another one at once needs force.
+    // A static Pod gets its normal grace period, since removing its file is the usual way to stop it. Any other Pod
+    // disappears at once only by a forced delete.
     const graceSeconds = isStatic(this.#pod) ? Number(this.#pod.spec?.terminationGracePeriodSeconds ?? 1) : 1;
     this.#pod = deletedPod(this.#pod, graceSeconds, this.#kubelet.clock.wallMs());
     this.dispatch({ type: 'DELETE' });
-    // The Pod may have been ending already, with its whole grace period.
+    // The Pod may already have been terminating with its full grace period.
     this.#parts.shorten(Math.max(graceSeconds, GRACE_SECONDS_MIN));
   }
 
-  /** The runtime says something of this Pod changed, or it is time to look. */
+  /** Updates the Pod from a runtime listing, after a runtime event or a periodic resync. */
   observe(seen: RuntimeView): void {
     if (this.#closed) return;
     this.#parts.observe(seen);
@@ -188,13 +190,14 @@ export class PodWorker implements PodSide {
     return this.#resize.claimed();
   }
 
-  /** The Pod uses no resources of the node any more. */
+  /** Whether the Pod no longer uses any resources of the node. */
   get isOver(): boolean {
     return OVER_STATES.includes(this.#state.value);
   }
 
   /**
-   * Returns true if its requests and ports count against those of new Pods. A Pod that is gone from the API is about to end.
+   * Returns true if the Pod's requests and ports count against those of new Pods. A Pod that is gone from the API does
+   * not count, since it is about to terminate.
    */
   get takesRoom(): boolean {
     return this.isAdmitted && !this.isOver && !this.#goneFromApi;
@@ -234,13 +237,13 @@ export class PodWorker implements PodSide {
     return this.#sandbox.state?.id;
   }
 
-  /** The Pod is not ready from now on, whatever its probes say, so that it gets no more traffic. */
+  /** Marks the Pod as not ready from now on, regardless of its probes, so that it gets no more traffic. */
   withdraw(): void {
     this.#isWithdrawn = true;
     this.report();
   }
 
-  /** The node stops: containers keep running, nothing here does. */
+  /** Stops the worker when the node stops. The containers keep running. */
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
@@ -251,7 +254,7 @@ export class PodWorker implements PodSide {
     for (const tracked of this.containers) stopTracking(tracked);
   }
 
-  /** Stop and remove at once, whatever the API says: the operator takes the cluster down. */
+  /** Stops and removes the Pod at once, regardless of the API, for when the operator takes the cluster down. */
   async removeNow(): Promise<void> {
     this.close();
     await this.#removal.cleanUp();
@@ -271,7 +274,7 @@ export class PodWorker implements PodSide {
 
   // ── machines ────────────────────────────────────────────────────────────────────────────────
 
-  /** Containers that were added since. */
+  /** Tracks the ephemeral containers that were added to the Pod. */
   #takeEphemeral(): void {
     for (const spec of this.#pod.spec?.ephemeralContainers ?? []) {
       if (this.containerNamed(spec.name)) continue;
@@ -282,7 +285,10 @@ export class PodWorker implements PodSide {
     this.#startEphemeral();
   }
 
-  /** Starts ephemeral containers as soon as there is a sandbox: they also serve to examine init containers that hang. */
+  /**
+   * Starts ephemeral containers as soon as there is a sandbox, because they are also used to debug init containers that
+   * hang.
+   */
   #startEphemeral(): void {
     if (!this.#sandbox.isReady || !['initializing', 'running'].includes(this.#state.value)) return;
     for (const tracked of this.containers)
@@ -290,7 +296,7 @@ export class PodWorker implements PodSide {
         this.send(tracked, { type: 'START' });
   }
 
-  /** Sends an event to the machine of the Pod. */
+  /** Sends an event to the Pod's state machine. */
   dispatch(event: PodEvent): void {
     if (this.#closed) return;
     const { state, intents, changed } = podStepper.step(this.#state, event);
@@ -301,7 +307,7 @@ export class PodWorker implements PodSide {
     });
   }
 
-  /** Sends an event to the machine of a container. */
+  /** Sends an event to a container's state machine. */
   send(tracked: Tracked, event: ContainerEvent): void {
     if (this.#closed) return;
     const { state, intents, changed } = containerStepper.step(tracked.state, event);
@@ -318,7 +324,10 @@ export class PodWorker implements PodSide {
     });
   }
 
-  /** One event may cause others at once. The status is made after all of them: that costs more than a step. */
+  /**
+   * Handles an event, which may trigger others at once. The status is computed only after all of them, because that
+   * costs more than a step.
+   */
   #handle(act: () => void): void {
     this.#handling += 1;
     try {
@@ -329,7 +338,7 @@ export class PodWorker implements PodSide {
     this.report();
   }
 
-  /** Act on a container's change: it may concern the Pod and the other containers. */
+  /** Acts on a container's change, which may affect the Pod and the other containers. */
   progress(): void {
     this.#parts.proceed();
     const { start = [], stop = [], event: podEvent } = nextSteps(this.#state.value, this.containers);
@@ -414,7 +423,8 @@ export class PodWorker implements PodSide {
       this.close();
       this.#kubelet.workers.gone(this);
     };
-    // With a finalizer the Pod outlives its last delete, and its Job waits for the final phase.
+    // The final status is written first, because with a finalizer the Pod outlives its last delete, and its Job waits
+    // for the final phase.
     if (!this.#goneFromApi) await this.#kubelet.statusWriter.written(this.uid);
     if (this.#closed) return;
     this.#kubelet.statusWriter.forget(this.uid);
@@ -422,7 +432,7 @@ export class PodWorker implements PodSide {
     else await this.#removal.forget(this.#pod, forgotten);
   }
 
-  /** The status may have changed. */
+  /** Reports the Pod's status, which may have changed. */
   report(): void {
     if (this.#closed || this.isGone || this.#handling > 0) return;
     const { containers, ending, phase: machine } = this;

@@ -1,4 +1,4 @@
-/** Startup, liveness and readiness probes of one running attempt of a container. */
+/** Runs the startup, liveness and readiness probes of one running attempt of a container. */
 import type { Probe } from '#src/api/objects/container.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
@@ -12,25 +12,28 @@ export type ProbeKind = 'startup' | 'liveness' | 'readiness';
 export interface ProbeReport {
   started(): void;
   ready(isReady: boolean): void;
-  /** The threshold is reached: the container has to go. */
+  /** Called when the failure threshold is reached, so that the container must be stopped. */
   unhealthy(kind: 'startup' | 'liveness', message: string): void;
-  /** An Event: a probe has failed or could not be made, or has succeeded in a doubtful way. */
+  /** Records a warning Event: a probe has failed, could not be run, or succeeded with a warning. */
   warn(reason: 'Unhealthy' | 'ProbeWarning', message: string): void;
-  /** Called with each result; 'unknown': the probe could not be made. */
+  /** Called with each result; 'unknown' means that the probe could not be run. */
   asked?(kind: ProbeKind, result: 'successful' | 'failed' | 'unknown', seconds: number): void;
 }
 
 export interface ContainerProbes {
-  /** The container is ending: only whether it is ready is still asked, since it may serve to its end (KEP-1669). */
+  /**
+   * Called when the container is terminating. Only the readiness probe continues, since the container may serve until
+   * it exits (KEP-1669).
+   */
   ending(): void;
   stop(): void;
 }
 
-/** The time for the question whether the engine answers at all. */
+/** The timeout of the check whether the engine responds at all. */
 const ENGINE_MS = 2000;
 /**
- * The first waits of a container that has not been ready yet. Its first probe comes before most programs listen, and Kubernetes,
- * too, repeats it early instead of waiting for a long period.
+ * The first retry delays for a container that has not been ready yet. Its first probe comes before most programs
+ * listen, so it is repeated early instead of after a full period, as in Kubernetes.
  */
 const EARLY_RETRIES_MS = [1000, 2000, 4000];
 
@@ -40,12 +43,12 @@ interface Options {
   prober: Prober;
   container: ResolvedContainer;
   containerId: string;
-  /** Address to probe when the probe names no host. */
+  /** The address to probe if the probe names no host. */
   podIp: string;
   startedAtMs: number;
-  /** The startup probe succeeded in an earlier life of this node. */
+  /** True if the startup probe succeeded in an earlier process of this node. */
   hasStarted?: boolean;
-  /** The container was ready in an earlier life of this node. */
+  /** True if the container was ready in an earlier process of this node. */
   isReady?: boolean;
   report: ProbeReport;
 }
@@ -61,7 +64,7 @@ async function runExec(options: Options, command: string[], timeoutMs: number): 
   if (exitCode !== 0) throw new Fault('KUBELET_PROBE', output.trim(), 'later');
 }
 
-/** Rejects if the probe fails. Returns a warning if it has succeeded in a doubtful way. */
+/** Runs a probe once. Rejects if it fails, and returns a message if it succeeded with a warning. */
 async function once(options: Options, probe: Probe): Promise<string | undefined> {
   const timeoutMs = (probe.timeoutSeconds ?? 1) * 1000;
   if (probe.exec) {
@@ -89,7 +92,7 @@ async function once(options: Options, probe: Probe): Promise<string | undefined>
   return undefined;
 }
 
-/** An engine that is away can run no command in a container: that says nothing of the container, which may be well. */
+/** Whether a probe failed because the engine is down. That says nothing about the container, which may be healthy. */
 async function isEngineAway({ runtime }: Options, error: unknown): Promise<boolean> {
   if (!isFault(error, 'RUNTIME_UNAVAILABLE')) return false;
   return await runtime.ping(ENGINE_MS).then(
@@ -99,14 +102,14 @@ async function isEngineAway({ runtime }: Options, error: unknown): Promise<boole
 }
 
 /**
- * A probe that cannot be made says nothing about its container, and counts neither way, as in Kubernetes: its port has an unknown
- * name, or the engine cannot start its command.
+ * Whether a probe could not be run, because its port has an unknown name or the engine cannot start its command. As in
+ * Kubernetes, that counts as neither success nor failure.
  */
 const isImpossible = (error: unknown): boolean =>
   (isFault(error, 'KUBELET_PROBE') && error.retry === 'never') ||
   ['RUNTIME_START_FAILED', 'RUNTIME_REFUSED', 'RUNTIME_NOT_FOUND'].some((code) => isFault(error, code));
 
-/** Begin probing; without a probe of a kind its answer is yes. */
+/** Starts probing a container. A kind of probe that is not configured counts as passed. */
 export function startProbes(options: Options): ContainerProbes {
   const { clock, container, report } = options;
   const timers = new Map<ProbeKind, Timer>();
@@ -140,7 +143,7 @@ export function startProbes(options: Options): ContainerProbes {
         successes += 1;
         if (successes >= (probe.successThreshold ?? 1) && succeed(kind)) return;
       } else {
-        // The node itself reports that the engine is away.
+        // No Event is recorded if the engine is down, because the node itself reports that.
         const outcome = failure.counts ? 'failed' : 'errored and resulted in unknown state';
         if (!failure.isAway) report.warn('Unhealthy', `${title} ${outcome}: ${failure.message}`);
         if (failure.counts) {
@@ -161,12 +164,12 @@ export function startProbes(options: Options): ContainerProbes {
       );
     }
     const initialMs = (probe.initialDelaySeconds ?? 0) * 1000;
-    // The container may have been started by a clock that was ahead, and has been set back since.
+    // The difference is clamped, because the clock may have been set back since the container started.
     const sinceStartMs = Math.max(0, clock.wallMs() - options.startedAtMs);
     schedule(Math.max(0, initialMs - sinceStartMs));
   }
 
-  /** Handles a success. Returns true if the loop of this kind is over. */
+  /** Handles a success. Returns true if this kind of probe is finished. */
   function succeed(kind: ProbeKind): boolean {
     if (kind === 'readiness') report.ready(true);
     if (kind !== 'startup') return false;
@@ -183,7 +186,7 @@ export function startProbes(options: Options): ContainerProbes {
     return true;
   }
 
-  /** Begin the other probes when the start-up is over. */
+  /** Starts the liveness and readiness probes once startup is complete. */
   function begin(): void {
     report.started();
     if (container.livenessProbe) loop('liveness', container.livenessProbe);

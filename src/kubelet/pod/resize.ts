@@ -1,6 +1,6 @@
 /**
- * A change of the CPU and memory of running containers (KEP-1287): accepted for the whole Pod if it fits on the node, then
- * applied in place, or by a restart where the container's resizePolicy says so.
+ * In-place resizing of the CPU and memory of running containers (KEP-1287). A resize is accepted for the whole Pod if
+ * it fits on the node, and then applied in place, or by a restart if the container's resizePolicy requires that.
  */
 import { stateText } from '#src/base/state-texts.ts';
 import { equalAsWritten, withImplied } from '#src/api/always-written.ts';
@@ -39,12 +39,12 @@ export class PodResize {
     };
   }
 
-  /** The resources that this Pod has of the node. */
+  /** The node's resources that are allocated to this Pod. */
   claimed(): Claimed {
     return sumOf(this.#pod.containers.filter(counts).map(({ allocated }) => claimedBy(allocated)));
   }
 
-  /** The Pod's desired resources may have changed, or an earlier request may fit now. */
+  /** Re-evaluates the resize, since the Pod's desired resources may have changed, or an earlier request may fit now. */
   look(): void {
     const own = this.#pod.containers.filter(counts);
     const wants = own.filter(({ allocated, spec }) => !equalAsWritten(RESOURCES, allocated, spec.resources ?? {}));
@@ -64,7 +64,7 @@ export class PodResize {
     if (state.value !== 'running' || current?.state !== 'running' || applied === undefined) return;
     if (this.#applying.has(current.id)) return;
     if (equalAsWritten(RESOURCES, applied, allocated)) {
-      // The resize was taken back, or applies to the next attempt.
+      // The resize was reverted, or applies only to the next attempt.
       if (this.#errors.delete(spec.name)) this.#pod.report();
       return;
     }
@@ -93,7 +93,7 @@ export class PodResize {
         if (tracked.current?.id === current.id) tracked.applied = allocated;
         this.#pod.reports.event('Normal', 'ResizeCompleted', `Resized container ${spec.name}`, tracked);
       } catch (error) {
-        // The next look tries again: memory may be in use just now that is to be taken away.
+        // The next check retries, since the memory that is to be taken away may be in use only for the moment.
         this.#errors.set(spec.name, messageOf(error));
       } finally {
         this.#applying.delete(current.id);

@@ -7,13 +7,13 @@ const OUTPUT_CHARACTERS_MAX = 10 * 1024;
 
 export interface CommandResult {
   exitCode: number;
-  /** The beginning of its standard output and error. */
+  /** The beginning of the command's stdout and stderr. */
   output: string;
-  /** The time ran out, and the command was ended. */
+  /** True if the command timed out and was killed. */
   isLate: boolean;
 }
 
-/** Rejects if the command cannot start or the engine cuts the session. */
+/** Runs a command in a container. Rejects if the command cannot start or the engine aborts the session. */
 export async function runCommand(
   { runtime, clock }: { runtime: Pick<Runtime, 'exec'>; clock: Clock },
   { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
@@ -25,7 +25,7 @@ export async function runCommand(
     isLate = true;
     session.cancel();
   });
-  // Both can fail, in either order, and a rejection that nobody awaits stops the node.
+  // Both promises are awaited, because they can fail in either order, and an unhandled rejection would crash the node.
   const [exit, pumped] = await Promise.allSettled([
     session.exited,
     session.output.pump((chunk) => {

@@ -1,4 +1,6 @@
-/** Evicts a Pod when one of its emptyDirs or containers, or all together, take more of the disk than their limit. */
+/**
+ * Evicts a Pod when one of its emptyDirs or containers, or all of them together, use more disk space than their limit.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { binaryQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -9,7 +11,7 @@ import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { podLimitBytes } from '../spec/resolve.ts';
 
-/** The interval of Kubernetes' eviction manager. */
+/** The check interval, the same as in Kubernetes' eviction manager. */
 const CHECK_MS = 10_000;
 
 export interface SizeLimits {
@@ -35,7 +37,7 @@ const containerLimits = ({ spec }: Pod): Limit[] =>
   (spec?.containers ?? []).flatMap(({ name, resources }) => limitOf(name, resources?.limits?.['ephemeral-storage']));
 
 export interface Excess {
-  /** The signal by which Kubernetes names the limit. */
+  /** The Kubernetes eviction signal for the limit. */
   signal: 'emptydirfs.limit' | 'ephemeralcontainerfs.limit' | 'ephemeralpodfs.limit';
   /** The message for the Pod's status. */
   message: string;

@@ -12,39 +12,48 @@ type Note = (type: 'Normal' | 'Warning', reason: string, message: string) => voi
 
 interface RunOptions extends SpecSources {
   sandboxId: string;
-  /** The last try failed on the image, too. */
+  /** True if the previous try also failed while pulling the image. */
   wasPulling: boolean;
-  /** Resolves when it is not wanted any more: then its image is not waited for. */
+  /** Resolves when the container is no longer needed, so that its image is not waited for. */
   dismissed: Promise<undefined>;
   event: Note;
-  /** Attempts that are no longer needed; the last one stays for `logs --previous`. */
+  /** An attempt that is no longer needed. The most recent attempt is kept for `logs --previous`. */
   superseded: ContainerState | undefined;
   replaced: ContainerState | undefined;
-  /** The id of a container from an earlier try that failed; it may run by now. */
+  /** The id of a container from an earlier failed try, which may be running by now. */
   leftover: string | undefined;
-  /** Connects the Pod's network, for a container that brings it. */
+  /** Connects the Pod's network, for a container that owns the network namespace. */
   connect: (netnsPath: string) => Promise<void>;
   /** Throws if a volume of the container is not mounted. */
   checkVolumes: () => Promise<void>;
 }
 
-/** `leftover`: the id of one that was made and could not be removed; the next try has to begin with that. */
+/**
+ * The result of a start. `leftover` is the id of a container that was created and could not be removed; the next try
+ * must remove it first.
+ */
 export type RunResult = { leftover?: string | undefined } & (
   | { ok: true; state: ContainerState }
   /**
-   * The start failed. `ended`: the container was made, but its command could not be started; this counts as an end of the
-   * container.
+   * The start failed. `ended` is set if the container was created but its command could not be started, which counts as
+   * an exit of the container.
    */
   | { ok: false; reason: string; message: string; ended?: ContainerState }
 );
 
-/** `image` without a tag is `image:latest`, which is always pulled unless the policy says otherwise. */
+/**
+ * The pull policy of a container; IfNotPresent if it has none. For an untagged or `:latest` image, the API's defaulting
+ * has already set `Always` (src/api/pod-defaults.ts).
+ */
 function policyOf(spec: Container): 'Always' | 'IfNotPresent' | 'Never' {
   const policy = spec.imagePullPolicy;
   return policy === 'Always' || policy === 'Never' ? policy : 'IfNotPresent';
 }
 
-/** Pull, create, start. Never throws: what went wrong comes back in Kubernetes' words. */
+/**
+ * Pulls the image, then creates and starts the container. Never throws: a failure is returned with Kubernetes' reason
+ * and message.
+ */
 export async function runContainer(kubelet: KubeletParts, options: RunOptions): Promise<RunResult> {
   const { runtime } = kubelet;
   const { spec, event } = options;
@@ -91,8 +100,8 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     if (leftover !== undefined) await discard(kubelet, leftover);
     leftover = undefined;
     if (options.superseded) await discard(kubelet, options.superseded.id);
-    // An earlier life of this node made this container and never started it: the engine may refuse a second one of this
-    // attempt.
+    // An earlier process of this node created this container and never started it. The engine may reject a second
+    // container for the same attempt.
     if (options.replaced?.state === 'created') await discard(kubelet, options.replaced.id);
     const { id, notes = [] } = await runtime.createContainer(options.sandboxId, {
       ...wanted,
@@ -112,23 +121,26 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     if (made !== undefined && step === 'start') {
       const ended = await endedAtStart(kubelet, made, error);
       if (ended) return { ...failure(options, step, error), ended };
-      // The same attempt is retried, so a container that did not start must neither block it nor start later.
+      // The same attempt is retried, so a container that did not start must neither block the retry nor start later.
       await discard(kubelet, made).catch(() => (leftover = made));
     }
-    // The process runtime finds out only here that an image without a command is nothing to it.
+    // The process runtime finds out only at this point that it cannot run an image without a command.
     if (!isFault(error, 'RUNTIME_IMAGE_PULL')) reportImage();
     return { ...failure(options, step, error), leftover };
   }
 }
 
-/** Trying the same command again would change nothing: what the engine notes of it is the end of this attempt. */
+/**
+ * The exited state of a container whose command could not be started. Retrying the same command would change nothing,
+ * so the engine's record counts as the end of this attempt.
+ */
 async function endedAtStart(kubelet: KubeletParts, id: string, error: unknown): Promise<ContainerState | undefined> {
   if (!isFault(error, 'RUNTIME_START_FAILED') || error.retry !== 'never') return undefined;
-  const state = await kubelet.runtime.inspectContainer(id).catch(() => undefined); // Removed meanwhile: as if never made.
+  const state = await kubelet.runtime.inspectContainer(id).catch(() => undefined); // A container that was removed in the meantime counts as never created.
   return state?.state === 'exited' ? state : undefined;
 }
 
-/** Remove what may be gone already. */
+/** Removes a container that may already be gone. */
 async function discard(kubelet: KubeletParts, id: string): Promise<void> {
   try {
     await kubelet.runtime.removeContainer(id);
@@ -145,7 +157,8 @@ function failure(
   const { spec, event, wasPulling } = options;
   const message = messageOf(error);
   const image = spec.image ?? '';
-  // The engine is away, and no registry has failed: a back-off would last minutes.
+  // The engine is down, and no registry has failed, so this is not reported as a pull error, whose back-off would last
+  // minutes.
   if (step === 'pull' && isFault(error, 'RUNTIME_UNAVAILABLE')) {
     const unseen = `Failed to inspect image "${image}": ${message}`;
     event('Warning', 'InspectFailed', unseen);

@@ -1,4 +1,4 @@
-/** A Pod's status from what its node sees. Pure; Kubernetes' words and rules. */
+/** Computes a Pod's status from what its node observes, with Kubernetes' rules and messages. Pure. */
 import type { StopCause } from '#actors/container/outcome.ts';
 import { OVER_STATES } from '#actors/pod/pod.ts';
 import { equalAsWritten } from '#src/api/always-written.ts';
@@ -24,10 +24,10 @@ export interface ContainerView {
   isInit: boolean;
   isSidecar: boolean;
   isEphemeral: boolean;
-  /** The state of the container's machine. */
+  /** The state of the container's state machine. */
   machine: string;
   attempt: number;
-  /** Why the node stopped `current`. */
+  /** The reason why the node stopped the `current` attempt. */
   stopCause: StopCause | undefined;
   reason: string;
   message: string;
@@ -39,13 +39,16 @@ export interface ContainerView {
   ready: boolean;
 }
 
-/** The reason why a node ends a Pod before its time. */
+/** The reason why a node terminates a Pod early. */
 export interface Ending {
   reason: string;
   message: string;
-  /** The node needs what the Pod has; a Job may choose not to count it as a failure (KEP-3329). */
+  /**
+   * True if the node needs the Pod's resources. A Job may choose not to count such a disruption as a failure
+   * (KEP-3329).
+   */
   isDisruption?: boolean;
-  /** The Pod was never started. */
+  /** True if the Pod was rejected and never started. */
   isRejection?: boolean;
 }
 
@@ -59,9 +62,9 @@ export interface PodView {
   hasSandbox: boolean;
   initialized: boolean;
   resize: ResizeView;
-  /** The reason why the node has ended it before its time. */
+  /** The reason why the node has terminated the Pod early. */
   ending: Ending | undefined;
-  /** Its node is shutting down, so it is to get no more traffic. */
+  /** True if the node is shutting down, so that the Pod must get no more traffic. */
   isWithdrawn?: boolean;
   nowMs: number;
 }
@@ -80,19 +83,22 @@ function terminated(state: ContainerState): ApiContainerState {
   };
 }
 
-/** Whether `IfPossible` took effect is known only to the engine, so that mount is reported without the field. */
+/**
+ * The status of a mount. Only the engine knows whether `IfPossible` took effect, so such a mount is reported without
+ * the field.
+ */
 function mountStatus({ name, mountPath, readOnly, recursiveReadOnly = 'Disabled' }: VolumeMount): VolumeMountStatus {
   if (!readOnly) return { name, mountPath };
   return { name, mountPath, readOnly, ...(recursiveReadOnly !== 'IfPossible' && { recursiveReadOnly }) };
 }
 
-/** Cuts termination messages to their share of what Kubernetes allows for all of a Pod. */
+/** Truncates a container's termination messages to its share of the total that Kubernetes allows for a Pod. */
 function withShortMessages(status: ContainerStatus, containerCount: number): ContainerStatus {
   const cut = (state: ApiContainerState = {}): ApiContainerState => {
     const bytes = new TextEncoder().encode(state.terminated?.message);
     const bytesMax = Math.floor(POD_MESSAGE_BYTES_MAX / containerCount);
     if (!state.terminated || bytes.length <= bytesMax) return state;
-    // `stream` leaves out a character that the cut has split.
+    // With `stream`, the decoder omits a character that the truncation has split.
     const message = new TextDecoder().decode(bytes.subarray(0, bytesMax), { stream: true });
     return { terminated: { ...state.terminated, message } };
   };
@@ -101,8 +107,8 @@ function withShortMessages(status: ContainerStatus, containerCount: number): Con
 }
 
 /**
- * The runtime's name goes before a container's id: `docker://…`.
- * `hasInit`: the Pod has init containers, and says so until a container has started.
+ * Builds a container's status. `scheme` is the runtime's name, which prefixes the container id (`docker://…`).
+ * `hasInit` is true if the Pod has init containers, which the waiting reason shows until the container has started.
  */
 export function containerStatus(view: ContainerView, scheme: string, hasInit: boolean): ContainerStatus {
   const { spec, current, previous, machine } = view;
@@ -139,7 +145,7 @@ export function containerStatus(view: ContainerView, scheme: string, hasInit: bo
     lastState,
     ready:
       view.isInit && !view.isSidecar ? current?.state === 'exited' && current.exitCode === 0 : running && view.ready,
-    // It rises with the new container: until then the status is that of the old one.
+    // The count rises only with the new container; until then the status is that of the old one.
     restartCount: current?.attempt ?? view.attempt,
     image: current?.image ?? spec.image ?? '',
     imageID: current?.imageId ?? '',
@@ -201,14 +207,14 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
   ];
 }
 
-/** Why a Pod is not ready although its containers are; undefined if it is. */
+/** The reason why a Pod is not ready although its containers are; undefined if it is ready. */
 function obstacleOf({ pod, isWithdrawn }: PodView): Omit<Wanted, 'type'> | undefined {
   if (isWithdrawn === true) return { holds: false, reason: 'NodeShutdown', message: 'the node is shutting down' };
   const gates = unreadyGates(pod);
   return gates.length > 0 ? { holds: false, reason: 'ReadinessGatesNotReady', message: gates.join(', ') } : undefined;
 }
 
-/** The conditions that a Pod has only while they hold. */
+/** The conditions that a Pod has only while they are true. */
 const RESIZE_CONDITIONS = ['PodResizePending', 'PodResizeInProgress'];
 
 function resizeConditions({ pending, running }: ResizeView): Wanted[] {
@@ -299,9 +305,9 @@ export function sameStatus(a: PodStatus | undefined, b: PodStatus): boolean {
   return equalAsWritten('io.k8s.api.core.v1.PodStatus', a, b);
 }
 
-/** The state of a resize for the Pod's conditions. */
+/** The state of a resize, for the Pod's conditions. */
 export interface ResizeView {
   pending?: { reason: 'Deferred' | 'Infeasible'; message: string };
-  /** The resize is under way; `error`: the last try failed and is repeated. */
+  /** Set while the resize is in progress. `error` is set if the last try failed and will be repeated. */
   running?: { error?: string };
 }

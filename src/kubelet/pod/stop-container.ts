@@ -1,5 +1,6 @@
 /**
- * Stops one container: preStop, its turn, its stop signal, and SIGKILL when the grace is over. The runtime reports the exit.
+ * Stops one container: runs preStop, waits for the containers that depend on it, sends its stop signal, and sends
+ * SIGKILL when the grace period is over. The runtime reports the exit.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -16,7 +17,10 @@ const NOT_STOPPED: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-/** preStop and waiting count against the grace; at least this long is left after the stop signal (as in Kubernetes). */
+/**
+ * The minimum time between the stop signal and SIGKILL, as in Kubernetes. It applies because preStop and waiting count
+ * against the grace period.
+ */
 const SIGNAL_MIN_MS = 2000;
 const SIGNAL_DEFAULT = 'SIGTERM';
 /** A stop request is retried after this long if the engine was unavailable. */
@@ -25,23 +29,25 @@ const AGAIN_MS = 2000;
 interface StopOptions {
   spec: ResolvedContainer;
   container: ContainerState;
-  /** Resolves when a restart of the node would no longer forget why the container is stopped. */
+  /** Resolves once the cause of the stop is saved, so that it survives a restart of the node. */
   causeSaved: Promise<void>;
   graceMs: number;
-  /** The rest of the grace period when it began in an earlier life of this node. */
+  /** The rest of the grace period, if it began in an earlier process of this node. */
   leftMs?: number | undefined;
   podIp: string;
-  /** Returns true if the containers that need this one have ended: sidecars wait for the containers they serve. */
+  /**
+   * Returns true if the containers that need this one have exited, since sidecars wait for the containers they serve.
+   */
   isItsTurn: () => boolean;
   event: (type: 'Normal' | 'Warning', reason: string, message: string) => void;
-  /** The runtime does not know it any more. */
+  /** Called when the runtime no longer has the container. */
   gone: () => void;
 }
 
 /**
- * When the grace period of a Pod ends, in wall ms, if this node was ending the Pod when its process stopped. Undefined for a Pod
- * that was deleted while the node was away: it was not asked to end yet, and has its whole grace period. A delete is a new
- * generation, which the status names once the node has seen it.
+ * The wall-clock end of a Pod's grace period in ms, if this node was already terminating the Pod when its process
+ * stopped. Undefined for a Pod that was deleted while the node was down: it has not been signalled yet, and gets its
+ * full grace period. The two cases differ in `observedGeneration`, because a delete increments the generation.
  */
 export function endBegunBefore({ metadata, status }: Pod): number | undefined {
   const { deletionTimestamp, generation = Infinity } = metadata;
@@ -53,12 +59,12 @@ export class Stop {
   readonly #kubelet: KubeletParts;
   readonly #options: StopOptions;
   #state: 'preStop' | 'waiting' | 'asked' | 'killed' | 'over' = 'preStop';
-  /** Monotonic ms. */
+  /** The end of the grace period, in monotonic ms. */
   #endMs: number;
   #askedAtMs = -Infinity;
   #graceMs: number;
   #timer: Timer | undefined;
-  /** The container does not know yet that it is to end: the engine did not take the stop signal. */
+  /** True if the engine did not accept the stop signal, so that the container does not know yet that it must exit. */
   #isUnaware = false;
   #again: Timer | undefined;
 
@@ -71,7 +77,7 @@ export class Stop {
     if (this.#state === 'preStop') void this.#begin();
   }
 
-  /** Shortens the grace period, when the Pod is deleted again with less time. */
+  /** Shortens the grace period, when the Pod is deleted again with a shorter one. */
   shorten(graceMs: number): void {
     const leastMs = graceMs > 0 ? this.#askedAtMs + SIGNAL_MIN_MS : -Infinity;
     const endMs = Math.max(this.#kubelet.clock.monotonicMs() + graceMs, leastMs);
@@ -82,7 +88,7 @@ export class Stop {
     else this.#kill();
   }
 
-  /** Called when another container has ended. */
+  /** Called when another container has exited. */
   proceed(): void {
     if (this.#state === 'waiting' && this.#options.isItsTurn()) this.#ask();
   }
@@ -93,7 +99,7 @@ export class Stop {
     this.#again?.cancel();
   }
 
-  /** Wait until the end of the grace period. */
+  /** Waits until the end of the grace period. */
   #wait(): void {
     this.#timer?.cancel();
     const leftMs = this.#endMs - this.#kubelet.clock.monotonicMs();
@@ -102,7 +108,7 @@ export class Stop {
   }
 
   #timeIsUp(): void {
-    // Even a container that has used up the grace period before is first asked to end.
+    // Even a container that has already used up its grace period gets its stop signal first.
     if (this.#state === 'preStop' || this.#state === 'waiting') this.#ask();
     else if (this.#state !== 'over' && !this.#isUnaware) this.#kill();
   }
@@ -140,7 +146,10 @@ export class Stop {
     this.#wait();
   }
 
-  /** Sends the stop signal until the engine has taken it: killed without it, the container would lose unwritten data. */
+  /**
+   * Sends the stop signal, retrying until the engine accepts it. If the container were killed without it, it would lose
+   * unwritten data.
+   */
   async #sendStopSignal(): Promise<void> {
     const wasUnaware = this.#isUnaware;
     const isTaken = await this.#signal(this.#options.container.stopSignal ?? SIGNAL_DEFAULT);
@@ -148,13 +157,13 @@ export class Stop {
     this.#isUnaware = !isTaken;
     if (!isTaken) this.#again = this.#kubelet.clock.after(AGAIN_MS, () => void this.#sendStopSignal());
     else if (wasUnaware) {
-      // The grace period begins now.
+      // The grace period starts again, now that the signal has been delivered.
       this.#endMs = this.#kubelet.clock.monotonicMs() + Math.max(this.#graceMs, SIGNAL_MIN_MS);
       this.#wait();
     }
   }
 
-  /** False: the engine was away, and may take it later. */
+  /** Sends a signal. Returns false if the engine was down, so that it can be retried later. */
   async #signal(signal: string): Promise<boolean> {
     const { container, gone } = this.#options;
     try {

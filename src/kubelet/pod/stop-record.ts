@@ -1,6 +1,7 @@
 /**
- * Why the node stops a Pod or its containers, kept with the Pod's volumes. The engine remembers only exit codes, so a node that
- * restarts during a grace period would take a killed container for one that has finished, or run an evicted Pod again.
+ * Records why the node stops a Pod or its containers, in a file with the Pod's volumes. The engine remembers only exit
+ * codes, so a node that restarts during a grace period would otherwise mistake a killed container for one that has
+ * finished, or run an evicted Pod again.
  */
 import { isStopCause, type StopCause } from '#actors/container/outcome.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -18,13 +19,13 @@ const NOT_SAVED: ExpiringProblemKind = {
 export interface ContainerStop {
   containerId: string;
   cause: StopCause;
-  /** Replaces the grace period of the Pod. */
+  /** A grace period that replaces the Pod's. */
   graceSeconds?: number | undefined;
 }
 
 interface Stops {
   pod?: { ending: Ending; graceSeconds?: number | undefined };
-  /** The last stop of each container, by its name. */
+  /** The last stop of each container, keyed by container name. */
   containers: Record<string, ContainerStop>;
 }
 
@@ -45,7 +46,7 @@ export class StopRecord {
     return this.#stops.pod;
   }
 
-  /** Resolves when all that was recorded is saved, or has failed to be. A stop signal waits for this. */
+  /** Resolves when everything recorded so far is saved, or saving has failed. A stop signal waits for this. */
   get saved(): Promise<void> {
     return this.#saved;
   }
@@ -65,7 +66,7 @@ export class StopRecord {
     this.#save();
   }
 
-  /** A full disk must not prevent the eviction that frees it, so a failure is only reported. */
+  /** Saves the record. A failure is only reported, because a full disk must not prevent the eviction that frees it. */
   #save(): void {
     const { volumes, log } = this.#kubelet;
     this.#saved = this.#saved
@@ -76,7 +77,10 @@ export class StopRecord {
   }
 }
 
-/** A note that a power cut has damaged counts as none, and so does a cause that only a later release knows. */
+/**
+ * Parses the saved record. One that a power cut has damaged is ignored, and so is a cause that only a later release
+ * knows.
+ */
 function parseStops(text: string | undefined): Stops {
   try {
     const { pod, containers } = JSON.parse(text ?? '{"containers":{}}') as Stops;

@@ -1,5 +1,6 @@
 /**
- * A container of a Pod as its worker follows it: its spec, its machine, and its state in the runtime. Values and pure functions.
+ * The state that a Pod's worker tracks for each container: its spec, its state machine, and its state in the runtime.
+ * Values and pure functions.
  */
 import { type ContainerContext, type ContainerObservation, deriveContainer } from '#actors/container/container.ts';
 import { isSuccess, mayRestart, type RestartPolicy, type RestartRule } from '#actors/container/outcome.ts';
@@ -20,39 +21,41 @@ import type { StopRecord } from './stop-record.ts';
 export interface Tracked {
   spec: ResolvedContainer;
   isInit: boolean;
-  /** An init container with restartPolicy Always (KEP-753). */
+  /** True for an init container with restartPolicy Always (KEP-753). */
   isSidecar: boolean;
-  /** Added to the running Pod by hand (`kubectl debug`); run once, and of no account for its phase. */
+  /**
+   * True for a container added to the running Pod (`kubectl debug`). It runs once, and does not affect the Pod's phase.
+   */
   isEphemeral: boolean;
   state: MachineState<ContainerContext>;
   current: ContainerState | undefined;
   previous: ContainerState | undefined;
-  /** The resources that the node has granted of those in its spec. */
+  /** The resources from the container's spec that the node has granted. */
   allocated: ResourceRequirements;
   /** The resources that the current attempt runs with. */
   applied: ResourceRequirements | undefined;
   prober: ContainerProbes | undefined;
   started: boolean;
   ready: boolean;
-  /** postStart is over, well or not, or there is none. */
+  /** True once the postStart hook has finished, successfully or not, or if there is none. */
   isPastHook: boolean;
-  /** The wait for its next attempt. */
+  /** The timer for the container's next attempt. */
   timer: Timer | undefined;
-  /** The end of the container, while it is under way. */
+  /** The stop of the container, while it is in progress. */
   stop: Stop | undefined;
-  /** Cancels the start of the container. Set while the container is made. */
+  /** Cancels the start of the container. Set while the container is being created. */
   dismiss: (() => void) | undefined;
-  /** The grace period of the probe that has just failed for good, instead of the Pod's. */
+  /** The grace period of the probe that has just reached its failure threshold, which replaces the Pod's. */
   probeGraceSeconds: number | undefined;
-  /** Monotonic ms when `current` was learned from the runtime. */
+  /** When `current` was read from the runtime, in monotonic ms. */
   knownAtMs: number;
-  /** The id of one that was made and not started, and that the runtime has not removed yet. */
+  /** The id of a container that was created but not started, and that the runtime has not removed yet. */
   leftover: string | undefined;
 }
 
 export type Role = 'init' | 'main' | 'ephemeral';
 
-/** The facts from which the state of a Pod's containers is derived. */
+/** The inputs from which the state of a Pod's containers is derived. */
 export interface TrackedFrom {
   pod: Pod;
   sandboxId: string | undefined;
@@ -70,24 +73,25 @@ export function trackContainers(from: TrackedFrom): Tracked[] {
   ];
 }
 
-/** The node stops: the container continues, and nothing is done for it any more. */
+/** Stops tracking a container when the node stops. The container keeps running. */
 export function stopTracking({ timer, stop, prober }: Tracked): void {
   timer?.cancel();
   stop?.cancel();
   prober?.stop();
 }
 
-/** Tracks a container from what the runtime has of it, and what the API remembers. */
+/** Derives a container's tracked state from the runtime and from its status in the API. */
 export function trackContainer(spec: Container, role: Role, from: TrackedFrom): Tracked {
   const { pod, seen } = from;
   const isInit = role === 'init';
   const isEphemeral = role === 'ephemeral';
   const own = seen.containers
     .filter((state) => state.name === spec.name)
-    // A container that cannot be inspected just now still exists, and must not run twice: a later check finds its state.
+    // A container that cannot be inspected right now still exists and must not run twice, so it counts as running until
+    // a later check.
     .map((state) => (state.state === 'unknown' ? { ...state, state: 'running' as const } : state))
     .toSorted((a, b) => b.createdAtMs - a.createdAtMs || b.attempt - a.attempt);
-  // An ephemeral container runs once, in whichever sandbox.
+  // An ephemeral container runs only once, in whichever sandbox.
   const found = isEphemeral ? own[0] : own.find((state) => state.sandboxId === from.sandboxId);
   const stored = [
     ...(pod.status?.containerStatuses ?? []),
@@ -95,26 +99,26 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     ...(pod.status?.ephemeralContainerStatuses ?? []),
   ].find((status) => status.name === spec.name);
   const isSidecar = isInit && spec.restartPolicy === 'Always';
-  // A Pod whose node has ended it (a deadline, a full disk, a machine that went down) is replaced, not run again.
+  // A Pod that its node has terminated (a deadline, a full disk, a machine shutdown) is replaced, not run again.
   const isForGood = isEphemeral || hasEnded(pod);
   const restartPolicy = isForGood ? 'Never' : policyOf(pod, spec, { isInit, isSidecar });
   const { rules } = isForGood ? {} : rulesOf(spec);
-  // `docker container prune` removes ended containers; the API remembers that they ran. Init containers may belong to an earlier
-  // sandbox, and run again in a new one.
+  // `docker container prune` removes exited containers, but the API status still shows that they ran. Init containers
+  // may belong to an earlier sandbox, and run again in a new one.
   const mayRunAgain = !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined;
   const isForgotten = found !== undefined || (isInit && mayRunAgain && (isSidecar || !isPassed(spec, from)));
   const remembered = isForgotten ? undefined : rememberedOf(stored, from.sandboxId);
   const stop = isForGood ? undefined : from.stops.of(spec.name, (found ?? remembered)?.id);
-  // Without its sandbox a container starts over, unless it had to run only once: an engine may have lost everything.
+  // Without its sandbox a container starts over, unless it had to run only once. An engine may have lost everything.
   const isKept =
     remembered !== undefined &&
     ((from.sandboxId !== undefined && stored?.state?.terminated !== undefined) ||
       !mayRunAgain ||
       !mayRestart({ restartPolicy, rules, stopCause: stop?.cause }, remembered.exitCode ?? 0));
   const current = found ?? (isKept ? remembered : undefined);
-  // The resources that were granted last; a spec that has changed since is evaluated again.
+  // The resources that were last granted. A spec that has changed since is evaluated again.
   const granted = current?.state === 'running' ? stored?.resources : undefined;
-  // A restart of the node changes nothing of it: a Service keeps its endpoint until a probe says otherwise.
+  // The reported readiness survives a restart of the node, so that a Service keeps its endpoint until a probe fails.
   const reported = isTheSameRun(stored, current) ? stored : undefined;
   const tracked: Tracked = {
     spec: resolveContainer(spec),
@@ -137,7 +141,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     prober: undefined,
     started: reported?.started === true,
     ready: reported?.ready === true,
-    // A container from an earlier life of this node has already run its postStart hook.
+    // A container from an earlier process of this node has already run its postStart hook.
     isPastHook: spec.lifecycle?.postStart === undefined || current !== undefined,
     timer: undefined,
     stop: undefined,
@@ -146,7 +150,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     knownAtMs: seen.takenAtMs,
     leftover: undefined,
   };
-  // A new sandbox counts on from what the old one had; and what the API remembers is not forgotten.
+  // The restart count continues from the old sandbox, or from the status in the API.
   const last = (stored?.restartCount ?? 0) - (stored?.containerID ? 0 : 1);
   const oldest = Math.max(own[0]?.attempt ?? -1, last);
   if (!current && oldest >= 0)
@@ -154,14 +158,17 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   return tracked;
 }
 
-/** An init container after which another one has begun in this sandbox. */
+/** Whether a later container has already started in this sandbox, so that this init container is done. */
 function isPassed({ name }: Container, { pod, sandboxId, seen }: TrackedFrom): boolean {
   const order = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])].map((one) => one.name);
   const later = order.slice(order.indexOf(name) + 1);
   return seen.containers.some((state) => state.sandboxId === sandboxId && later.includes(state.name));
 }
 
-/** Returns true if the status in the API is about this very process: the container may have been started again meanwhile. */
+/**
+ * Returns true if the status in the API describes this very process. The container may have been restarted in the
+ * meantime.
+ */
 function isTheSameRun(stored: ContainerStatus | undefined, current: ContainerState | undefined): boolean {
   const since = stored?.state?.running?.startedAt;
   if (current?.state !== 'running' || since === undefined || !stored?.containerID?.endsWith(`://${current.id}`))
@@ -169,7 +176,7 @@ function isTheSameRun(stored: ContainerStatus | undefined, current: ContainerSta
   return current.startedAtMs === undefined || formatTime(current.startedAtMs) === since;
 }
 
-/** The state of a container that ran when it was last seen and no longer exists. */
+/** The state of a container that was running when last seen and no longer exists. */
 const LOST = {
   exitCode: 137,
   reason: 'ContainerStatusUnknown',
@@ -182,7 +189,7 @@ function endOf({ state, containerID }: ContainerStatus): ContainerStateTerminate
   return { ...LOST, ...running, ...(containerID === undefined ? {} : { containerID }) };
 }
 
-/** The state that the API remembers of a container that the engine no longer has. */
+/** The state, according to the API status, of a container that the engine no longer has. */
 function rememberedOf(stored: ContainerStatus | undefined, sandboxId = ''): ContainerState | undefined {
   const over = stored && endOf(stored);
   if (!stored || !over?.containerID) return undefined;
@@ -228,13 +235,13 @@ function policyOf(
 }
 
 /**
- * The sandbox is gone. Containers that run again start over and keep their count of restarts; containers that run only once, or
- * are done for good, stay as they are.
+ * Resets a container after its sandbox is lost. Containers that run again start over and keep their restart count;
+ * containers that run only once, or have finished for good, stay as they are.
  */
 export function loseSandbox(tracked: Tracked): void {
-  // Done for good under its restart policy: a new sandbox does not run it again.
+  // The container has finished for good under its restart policy, so a new sandbox does not run it again.
   if (!tracked.isInit && tracked.state.value === 'done' && tracked.current) return;
-  // Run once: it went with its sandbox.
+  // An ephemeral container runs only once, and ended with its sandbox.
   if (tracked.isEphemeral && tracked.current) {
     tracked.state = { ...tracked.state, value: 'done' };
     return;
@@ -256,7 +263,7 @@ export function loseSandbox(tracked: Tracked): void {
   tracked.current = undefined;
 }
 
-/** Every init container has ended well, or the others have been begun already. */
+/** Whether every init container has succeeded, or the main containers have already started. */
 export function isInitialized(containers: readonly Tracked[]): boolean {
   return (
     containers.every((tracked) => {
@@ -267,7 +274,7 @@ export function isInitialized(containers: readonly Tracked[]): boolean {
   );
 }
 
-/** The container has ended for good, and has done its work. */
+/** Whether the container has finished for good, and successfully. */
 export function hasSucceeded({ state, current }: Tracked): boolean {
   return state.value === 'done' && current?.state === 'exited' && isSuccess(state.context.stopCause, current.exitCode);
 }
@@ -276,7 +283,7 @@ export function isOver(tracked: Tracked): boolean {
   return tracked.state.value === 'done' || tracked.state.value === 'waiting';
 }
 
-/** Returns true if the Pod ends when this container and its like have ended. */
+/** Returns true for a main container. The Pod ends when all of those have ended. */
 export function isMain(tracked: Tracked): boolean {
   return !tracked.isInit && !tracked.isEphemeral;
 }

@@ -25,8 +25,9 @@ function configured({ spec }: Pod): DnsServers | undefined {
 }
 
 /**
- * The DNS settings of a Pod; undefined if it uses the host's resolvers. In a cluster without a DNS server these also serve
- * ClusterFirst, the default. `address`: the address of the nodes' own DNS, if it is not that of its Service.
+ * The DNS settings of a Pod; undefined if it uses the host's resolvers. In a cluster without a DNS server those also
+ * serve ClusterFirst, the default policy. `address` is the address of the nodes' own DNS server, if it differs from
+ * that of its Service.
  */
 export function dnsOf(
   pod: Pod,

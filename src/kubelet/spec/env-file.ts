@@ -1,10 +1,15 @@
-/** Files from which `fileKeyRef` takes variables (KEP-3721): a subset of the shell's syntax. Pure. */
+/** Parses the files from which `fileKeyRef` takes variables (KEP-3721), which use a subset of shell syntax. Pure. */
 import { Fault } from '#src/base/fault.ts';
 
-/** A blank line, a comment, or `NAME='value'`. A value is literal and may span lines; a comment may follow it. */
+/**
+ * Matches a blank line, a comment, or `NAME='value'`. A value is literal and may span lines; a comment may follow it.
+ */
 const ENTRY = /[ \t]*(?:([^\s=#][^\n=]*)=(?:'([^']*)')?[ \t]*)?(?:(?<!=)#[^\n]*)?\r?(?:\n|$)/y;
 
-/** The first value of `key`; undefined if the file has none. Faults: KUBELET_CONFIG, without content, which may be secret. */
+/**
+ * The first value of `key`; undefined if the file has none. Faults: KUBELET_CONFIG, whose message omits the content
+ * because it may be secret.
+ */
 export function valueInEnvFile(text: string, key: string, source: string): string | undefined {
   for (let at = 0; at < text.length; at = ENTRY.lastIndex) {
     ENTRY.lastIndex = at;

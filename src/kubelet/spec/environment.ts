@@ -1,4 +1,4 @@
-/** A container's environment, commands and mounts from its Pod's spec. */
+/** Builds a container's environment, commands and mounts from its Pod's spec. */
 import type { Container, EnvVarSource } from '#src/api/objects/container.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -10,7 +10,7 @@ import type { CsiReferences } from '../csi/volume-source.ts';
 import type { ClaimReferences } from '../volumes/claims.ts';
 import { valueInEnvFile } from './env-file.ts';
 
-/** The objects that a Pod refers to; a missing object is undefined. */
+/** Reads the objects that a Pod refers to; a missing object is undefined. */
 export interface References extends ClaimReferences, CsiReferences {
   configMap(name: string): Promise<ConfigMap | undefined>;
   secret(name: string): Promise<Secret | undefined>;
@@ -19,11 +19,11 @@ export interface References extends ClaimReferences, CsiReferences {
 
 export interface PodFacts {
   podIp: string | undefined;
-  /** The Pod's address of the second family; absent if it has none. */
+  /** The Pod's address in the second IP family; absent if it has none. */
   secondIp?: string | undefined;
   hostIp: string;
   nodeName: string;
-  /** The allocatable resources of the node, which are the limits of containers without one. */
+  /** The allocatable resources of the node, which serve as the limits of containers that have none. */
   allocatable?: Readonly<Record<string, string>>;
 }
 
@@ -31,10 +31,13 @@ export function decodeBase64(data: string): Uint8Array {
   return Uint8Array.from(atob(data), (char) => char.charCodeAt(0));
 }
 
-/** The value of a variable, or the source of bytes that are no text. */
+/** The value of a variable or, if its bytes are not text, the name of their source. */
 type Value = string | { binarySource: string };
 
-/** Engines take variables as UTF-8. Every byte arrives, a byte order mark too, or the container does not start. */
+/**
+ * Decodes a value as strict UTF-8, which engines require. Every byte is preserved, including a byte order mark;
+ * otherwise the container does not start.
+ */
 function valueOf(bytes: Uint8Array, source: string): Value {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -47,7 +50,7 @@ export interface EnvironmentSources {
   pod: Pod;
   facts: PodFacts;
   references: References;
-  /** A file in one of the Pod's volumes; undefined if there is none. */
+  /** Reads a file in one of the Pod's volumes; undefined if it does not exist. */
   readFile: (volume: string, path: string) => Promise<Uint8Array | undefined>;
 }
 
@@ -55,7 +58,7 @@ function missing(what: string): never {
   throw new Fault('KUBELET_CONFIG', what, 'later');
 }
 
-/** Downward API fields (KEP-24): metadata, spec and status of the Pod itself. */
+/** The value of a Downward API field (KEP-24) from the Pod's own metadata, spec or status. */
 export function fieldOf(pod: Pod, path: string, facts: PodFacts): string {
   const keyed = /^metadata\.(labels|annotations)\['(.+)'\]$/.exec(path);
   if (keyed) return pod.metadata[keyed[1] as 'labels' | 'annotations']?.[keyed[2] ?? ''] ?? '';
@@ -93,7 +96,7 @@ function mapLines(map: Record<string, string> | undefined): string {
     .join('\n');
 }
 
-/** `limits.cpu` and the like, divided and rounded up. */
+/** The value of a resource field such as `limits.cpu`, divided by its divisor and rounded up. */
 export function resourceOf(
   container: Container,
   { resource, divisor = '1' }: { resource: string; divisor?: string },
@@ -153,7 +156,7 @@ async function valueFrom(
   return undefined;
 }
 
-/** HELLO_SERVICE_HOST and company, for Services of the Pod's namespace. */
+/** The variables such as HELLO_SERVICE_HOST, for the Services in the Pod's namespace. */
 function serviceVariables(pod: Pod, services: Service[]): Map<string, string> {
   const result = new Map<string, string>();
   for (const service of services) {
@@ -182,13 +185,13 @@ function serviceVariables(pod: Pod, services: Service[]): Map<string, string> {
 }
 
 /**
- * The variables in order: services, envFrom, env; later ones win.
+ * Builds a container's variables from Services, then envFrom, then env; later ones win.
  * Faults: KUBELET_CONFIG (CreateContainerConfigError), KUBELET_NOT_TEXT (CreateContainerError).
  */
 export async function environmentOf(container: Container, sources: EnvironmentSources): Promise<Map<string, string>> {
   const { pod, references } = sources;
   const result = serviceVariables(pod, references.services());
-  /** The source of each variable that is no text. A later entry may still replace it. */
+  /** The source of each variable that is not text. A later entry may still replace such a variable. */
   const binary = new Map<string, string>();
   const set = (name: string, value: Value): void => {
     binary.delete(name);
@@ -226,7 +229,7 @@ export async function environmentOf(container: Container, sources: EnvironmentSo
   return result;
 }
 
-/** A container without a limit of its own may take what its Pod as a whole may (KEP-2837). */
+/** The resources of a container. A container without its own limit may use as much as its Pod as a whole (KEP-2837). */
 export function resourcesOf(pod: Pod, container: Container): ContainerResources {
   const { requests } = container.resources ?? {};
   const limits = { ...pod.spec?.resources?.limits, ...container.resources?.limits };
@@ -240,19 +243,19 @@ export function resourcesOf(pod: Pod, container: Container): ContainerResources 
 }
 
 /**
- * `$$` is one `$`. A name ends at the first `)`, so that `$(basename $(DIR))` contains an unknown name; unknown names stay as
- * they are.
+ * Matches `$$`, which stands for one `$`, and `$(NAME)`. A name ends at the first `)`, so `$(basename $(DIR))` contains
+ * an unknown name; unknown names are left unchanged.
  */
 const REFERENCE = /\$\$|\$\(([^)]*)\)/g;
 
-/** `$(NAME)` in commands, arguments and values, as Kubernetes' expansion.go has it. Pure. */
+/** Expands `$(NAME)` in commands, arguments and values, as Kubernetes' expansion.go does. Pure. */
 export function expand(value: string, known: ReadonlyMap<string, string>): string {
   return value.replaceAll(REFERENCE, (match: string, name: string | undefined) =>
     match === '$$' ? '$' : (known.get(name ?? '') ?? match),
   );
 }
 
-/** Expands paths, where an unknown name is a mistake. Faults: KUBELET_CONFIG. */
+/** Expands a subPathExpr, in which an unknown name is an error. Faults: KUBELET_CONFIG. */
 export function expandAll(value: string, known: ReadonlyMap<string, string>): string {
   for (const [match, name] of value.matchAll(REFERENCE))
     if (match !== '$$' && !known.has(name ?? ''))

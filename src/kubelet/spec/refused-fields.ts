@@ -1,4 +1,4 @@
-/** Finds fields of a Pod that this node cannot fulfil, by the tables of src/api/effects/. Pure. */
+/** Finds the fields of a Pod that this node does not support, using the tables in src/api/effects/. Pure. */
 import { effectOf } from '#src/api/effects/effects.ts';
 import { findType } from '#src/api/facts/facts.ts';
 import { isolatedLevelOf, ISOLATION_ANNOTATION, whyNotIsolated } from '#src/api/isolation.ts';
@@ -8,7 +8,9 @@ import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 
 const CORE = 'io.k8s.api.core.v1.';
 
-/** `spec.hostUsers: …` of the first such field; undefined: all of the Pod can be had. */
+/**
+ * A message about the first unsupported field, such as `spec.hostUsers: …`; undefined if the whole Pod is supported.
+ */
 export function refusedField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
   const level = containers === 'hostProcess' ? isolatedLevelOf(pod) : undefined;
   if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${whyNotIsolated(level)}`;
@@ -41,7 +43,7 @@ function refusedIn(
   return undefined;
 }
 
-/** Returns true for an empty field, as clients send them that write every field. */
+/** Returns true for an empty field, as sent by clients that serialize every field. */
 function isNothing(value: unknown): boolean {
   if (value === undefined || value === null || value === '') return true;
   return typeof value === 'object' && Object.keys(value).length === 0;

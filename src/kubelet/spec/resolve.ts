@@ -1,6 +1,6 @@
 /**
- * Resolves what a container's spec leaves to the kubelet, once, for the container, its probes and its hooks. Engines disagree on
- * each of these points, so drivers get the result and only translate it. Pure.
+ * Resolves, once, what a container's spec leaves to the kubelet, for the container, its probes and its hooks. Engines
+ * disagree on each of these points, so drivers get the resolved values and only translate them. Pure.
  * Read next: environment.ts (what also depends on other objects, and is resolved at each start).
  */
 import type { Capabilities, Container, HTTPGetAction, LifecycleHandler, Probe } from '#src/api/objects/container.ts';
@@ -10,12 +10,15 @@ import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { expand } from './environment.ts';
 
-/** The parts of the kubelet that run containers take only this type, so that none can use a spec as it was written. */
+/**
+ * A resolved container spec. The kubelet's components that run containers accept only this type, so that none can use
+ * an unresolved spec.
+ */
 export type ResolvedContainer = Container & { readonly isResolved: true; terminationMessagePath: string };
 
 const MESSAGE_PATH = '/dev/termination-log';
 
-/** capabilities(7), Linux 5.9 and later. */
+/** The known capabilities, from capabilities(7) for Linux 5.9 and later. */
 const CAPABILITIES = new Set(
   `ALL CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST
   NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN SYS_BOOT SYS_NICE SYS_RESOURCE
@@ -31,7 +34,7 @@ export function resolveContainer(container: Container): ResolvedContainer {
     terminationMessagePath: absolutePath(container.terminationMessagePath || MESSAGE_PATH),
   };
   if (volumeMounts) {
-    // Of two mounts at one place the later one would hide the other.
+    // Of two mounts at the same path only the later is kept, because it would hide the other.
     const byPath = new Map(volumeMounts.map((mount) => [absolutePath(mount.mountPath), mount]));
     resolved.volumeMounts = [...byPath].map(([mountPath, mount]) => ({ ...mount, mountPath }));
   }
@@ -50,7 +53,7 @@ export function resolveContainer(container: Container): ResolvedContainer {
   return resolved;
 }
 
-/** A relative path starts at the container's root. */
+/** Normalizes a container path; a relative path starts at the container's root. */
 export function absolutePath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {
@@ -60,7 +63,10 @@ export function absolutePath(path: string): string {
   return `/${parts.join('/')}`;
 }
 
-/** As containerd reads them: `drop` wins over `add`, `ALL` is applied before single names, and unknown names are ignored. */
+/**
+ * Resolves capabilities as containerd does: `drop` wins over `add`, `ALL` is applied before single names, and unknown
+ * names are ignored.
+ */
 function resolveCapabilities(given: Capabilities): Capabilities {
   const known = (names: string[] = []): Set<string> =>
     new Set(names.map((name) => name.toUpperCase().replace(/^CAP_(?!ALL$)/, ''))).intersection(CAPABILITIES);
@@ -69,8 +75,8 @@ function resolveCapabilities(given: Capabilities): Capabilities {
 }
 
 /**
- * Kubernetes expands `$(NAME)` in the command of a probe, but not in that of a hook. It uses only `env` as it is written, so a
- * variable with `valueFrom` is empty, and no Secret reaches an Event.
+ * Expands `$(NAME)` in a probe's command, which Kubernetes does for probes but not for hooks. It uses only the literal
+ * `env` values, so a variable with `valueFrom` is empty, and no Secret reaches an Event.
  */
 function withExpandedCommand(probe: Probe, { env = [] }: Container): Probe {
   if (!probe.exec?.command) return probe;
@@ -78,7 +84,7 @@ function withExpandedCommand(probe: Probe, { env = [] }: Container): Probe {
   return { ...probe, exec: { command: probe.exec.command.map((word) => expand(word, written)) } };
 }
 
-/** A name that none of the container's ports has stays. */
+/** Replaces port names by their numbers. A name that matches none of the container's ports is left unchanged. */
 function withPortNumbers<Action extends Probe | LifecycleHandler>(action: Action, { ports = [] }: Container): Action {
   const numbered = <T extends { port: number | string }>(target: T): T => ({
     ...target,
@@ -92,13 +98,13 @@ function withPortNumbers<Action extends Probe | LifecycleHandler>(action: Action
   };
 }
 
-/** The port of a resolved probe or hook. Faults: KUBELET_PROBE if it still has a name. */
+/** The port number of a resolved probe or hook. Faults: KUBELET_PROBE if the port is still a name. */
 export function portNumberOf(port: number | string): number {
   if (typeof port === 'string') throw new Fault('KUBELET_PROBE', `couldn't find port: ${port}`, 'never');
   return port;
 }
 
-/** The request of a resolved probe or hook. Faults: KUBELET_PROBE. */
+/** The HTTP request of a resolved probe or hook. Faults: KUBELET_PROBE. */
 export function httpTargetOf(get: HTTPGetAction, podIp: string): ProbeTarget & { type: 'http' } {
   return {
     type: 'http',
@@ -110,7 +116,7 @@ export function httpTargetOf(get: HTTPGetAction, podIp: string): ProbeTarget & {
   };
 }
 
-/** The names of the volumes without which a container cannot start. */
+/** The names of the volumes that the Pod's containers need in order to start. */
 export function usedVolumes({ spec }: Pod): Set<string> {
   const containers = [
     ...(spec?.initContainers ?? []),
@@ -125,7 +131,9 @@ export function usedVolumes({ spec }: Pod): Set<string> {
   );
 }
 
-/** The size of an emptyDir in memory: its own limit or the Pod's, whichever is less; undefined if neither has one. */
+/**
+ * The size of a memory-backed emptyDir: its own limit or the Pod's, whichever is less; undefined if neither has one.
+ */
 export function memoryVolumeBytes(pod: Pod, sizeLimit: string | undefined): number | undefined {
   const bytes = Math.min(bytesOf(sizeLimit), podLimitBytes(pod, 'memory'));
   return bytes === Infinity ? undefined : bytes;
@@ -134,8 +142,8 @@ export function memoryVolumeBytes(pod: Pod, sizeLimit: string | undefined): numb
 const bytesOf = (quantity: string | undefined): number => quantityValue(parseQuantity(quantity ?? '0')) || Infinity;
 
 /**
- * The limit for all containers together, as Kubernetes counts it (KEP-753). A container without a limit may take all there is, and
- * so may its Pod.
+ * The limit for all containers together, as Kubernetes computes it (KEP-753). If one container has no limit, the Pod
+ * has none either.
  */
 export function podLimitBytes({ spec }: Pod, resource: 'memory' | 'ephemeral-storage'): number {
   const own = spec?.resources?.limits?.[resource];

@@ -1,4 +1,4 @@
-/** Makes the request to the runtime for a Pod as a whole. Pure. */
+/** Builds the runtime request for a Pod's sandbox. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SAFE_SYSCTLS } from '#src/api/scalars.ts';
@@ -9,11 +9,14 @@ import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { isAlone } from './single-container.ts';
 import { dnsOf } from './dns.ts';
 
-/** The limit of the kernel for a hostname. */
+/** The kernel's limit on the length of a hostname. */
 const HOSTNAME_MAX = 64;
 const LABEL_MAX = 63;
 
-/** The node will not run it, and says so in the Pod's status: as Kubernetes' kubelet does not admit it. */
+/**
+ * Rejects the Pod for a sysctl. The node will not run it and reports that in its status, as Kubernetes' kubelet does at
+ * admission.
+ */
 function reject(what: string): never {
   throw new Fault('KUBELET_SYSCTL', what, 'never');
 }
@@ -51,11 +54,11 @@ function sysctlsOf({ spec }: Pod): Record<string, string> | undefined {
   );
 }
 
-/** Faults: KUBELET_SYSCTL. */
+/** Validates a Pod's sysctls. Faults: KUBELET_SYSCTL. */
 export const checkSysctls = (pod: Pod): void => void sysctlsOf(pod);
 
 function hostPortsOf({ spec }: Pod): HostPort[] {
-  // In the host's network each port of the Pod is a port of the host already.
+  // In the host's network every port of the Pod is already a port of the host.
   if (!spec || spec.hostNetwork) return [];
   const sidecars = (spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
   return [...sidecars, ...spec.containers]
@@ -67,19 +70,19 @@ function hostPortsOf({ spec }: Pod): HostPort[] {
     });
 }
 
-/** Faults: KUBELET_SANDBOX, KUBELET_SYSCTL, with Kubernetes' words. */
+/** Builds the SandboxSpec of a Pod. Faults: KUBELET_SANDBOX, KUBELET_SYSCTL, with Kubernetes' messages. */
 export function sandboxSpec(
   pod: Pod,
   from: {
     attempt: number;
     podIp: string | undefined;
-    /** The cluster's IPv6 range, of which Pods have addresses, too. */
+    /** The cluster's IPv6 range, from which Pods get a second address. */
     secondPods?: string | undefined;
     nodeName: string;
     services: readonly Service[];
-    /** Pods can reach the nodes' own DNS. */
+    /** True if Pods can reach the nodes' own DNS server. */
     answersNames?: boolean;
-    /** The resolver of the Pods, if not at the address of kube-dns. */
+    /** The Pods' DNS server, if it is not at the address of kube-dns. */
     nameServer?: string | undefined;
     /** The handler of the Pod's RuntimeClass. */
     handler: string | undefined;

@@ -1,4 +1,4 @@
-/** A container's security settings from its own and its Pod's. Pure. */
+/** Combines a container's security context with its Pod's. Pure. */
 import type { Container, SeccompProfile, SecurityContext } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
@@ -20,15 +20,18 @@ type SecuritySpec = Pick<
   | 'unmaskedProc'
 >;
 
-/** Defaults of the node for each of its containers. */
+/** The node's default settings for each of its containers. */
 export interface ContainerDefaults {
-  /** The seccomp profile of containers that name none. */
+  /** The seccomp profile of containers that specify none. */
   seccompDefault: 'RuntimeDefault' | 'Unconfined';
-  /** The most processes and threads that one container has at a time. */
+  /** The maximum number of processes and threads in one container. */
   processesMax: number;
 }
 
-/** `imageUser`: as whom the image's programs run, `name-or-number[:group]`. Faults: KUBELET_CONFIG. */
+/**
+ * Builds a container's security settings. `imageUser` is the image's default user, as `name-or-number[:group]`. Faults:
+ * KUBELET_CONFIG.
+ */
 export function securityOf(
   pod: Pod,
   container: Container,
@@ -41,7 +44,7 @@ export function securityOf(
     requireNonRoot(context.runAsUser, imageUser, `(pod: "${nameOf(pod)}", container: ${container.name})`);
   const { runAsUser: uid, runAsGroup: gid } = context;
   const groups = [...(shared.supplementalGroups ?? []), ...(shared.fsGroup === undefined ? [] : [shared.fsGroup])];
-  // RuntimeDefault is left to the engine, which has no profile where the kernel has no seccomp.
+  // RuntimeDefault is left to the engine, which has no profile if the kernel lacks seccomp.
   const byDefault = defaults?.seccompDefault === 'Unconfined' ? { type: defaults.seccompDefault } : undefined;
   const seccomp = profileOf(context.seccompProfile ?? byDefault);
   const appArmor = profileOf(context.appArmorProfile);
@@ -50,7 +53,7 @@ export function securityOf(
       ? {}
       : {
           user: {
-            // A group alone goes with the user of the image.
+            // If only a group is given, it is combined with the image's user.
             ...(uid === undefined ? { name: imageUser.split(':')[0] || '0' } : { uid }),
             ...(gid === undefined ? {} : { gid }),
           },
@@ -101,8 +104,8 @@ const SPARED = -997;
 const FIRST = 1000;
 
 /**
- * The order in which the kernel ends containers when the machine is out of memory, as in Kubernetes' qos/policy.go: BestEffort
- * before Burstable, and among those the container with the smaller request first.
+ * A container's OOM score adjustment, as in Kubernetes' qos/policy.go. The kernel kills BestEffort containers before
+ * Burstable ones, and among those the container with the smaller request first.
  */
 export function oomScoreOf(pod: Pod, container: Container, memoryBytes: number): number {
   if (pod.spec?.priorityClassName === 'system-node-critical') return SPARED;

@@ -1,14 +1,14 @@
 /**
- * Whether a Pod is just one container, and needs nothing that outlasts it: then a driver needs no sandbox to hold the Pod's
- * namespaces. Pure.
+ * Decides whether a Pod is just one container and needs nothing that outlasts it. A driver then needs no sandbox
+ * container to hold the Pod's namespaces. Pure.
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { absolutePath } from './resolve.ts';
 
 /**
- * A container that may change its network expects to find its changes after a restart. A container that may mount could change
- * the node's own program.
+ * The capabilities that require a sandbox container. A container that may change its network expects its changes to
+ * survive a restart, and one that may mount could modify the node's own start gate.
  */
 const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
 
@@ -24,7 +24,8 @@ export function isAlone({ spec }: Pod): boolean {
 }
 
 /**
- * The container starts with a program of the node, which waits for the network: nothing of the container's own may prevent that.
+ * Whether the container can start through the node's start gate, which waits for the network. None of its own settings
+ * may prevent that.
  */
 function canWait(
   { securityContext: shared }: NonNullable<Pod['spec']>,

@@ -1,6 +1,6 @@
 /**
- * Measures what a Pod has on disk: the files that its containers have written, their logs, its volumes. Adding that up costs the
- * engine and the disk work, so a result holds for a minute, as in Kubernetes.
+ * Measures a Pod's disk usage: the files that its containers have written, their logs, and its volumes. Measuring is
+ * expensive for the container engine and the disk, so results are cached for a minute, as in Kubernetes.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
@@ -13,16 +13,16 @@ const DISK_FRESH_MS = 60_000;
 
 export interface VolumeStats {
   name: string;
-  /** The name of its PersistentVolumeClaim; undefined if it has none. */
+  /** The name of the volume's PersistentVolumeClaim; undefined if it has none. */
   claim: string | undefined;
   space: DiskSpace;
-  /** The bytes used; for a volume with a file system of its own, all that are in use there. */
+  /** The bytes used. For a volume with its own file system, this is the usage of that whole file system. */
   usedBytes: number;
 }
 
 export interface PodDisk {
   atMs: number;
-  /** Bytes by the name of the container. */
+  /** The bytes used by each container, keyed by container name. */
   containers: Map<string, { writtenBytes?: number; logBytes: number }>;
   volumes: VolumeStats[];
 }
@@ -37,7 +37,7 @@ interface Measured {
 
 export interface DiskMeter {
   measure(asked: Measured): Promise<PodDisk>;
-  /** Measure the volumes of claims only, as they are now, for alerts about full volumes. */
+  /** Measures only the PersistentVolumeClaim volumes, bypassing the cache. Used for alerts about full volumes. */
   claims(asked: Omit<Measured, 'containerIds'>): Promise<VolumeStats[]>;
 }
 
@@ -53,7 +53,7 @@ interface DiskSources {
 export function createDiskMeter({ runtime, volumes: places, clock }: DiskSources): DiskMeter {
   const known = new Map<string, { untilMs: number; disk: Promise<PodDisk> }>();
 
-  /** A volume that does not answer, or is gone, has no numbers. */
+  /** Turns a failed measurement into undefined: an unresponsive or deleted volume has no statistics. */
   const orNothing = async <T>(asked: Promise<T> | undefined): Promise<T | undefined> =>
     await asked?.catch(() => undefined);
 
@@ -65,13 +65,13 @@ export function createDiskMeter({ runtime, volumes: places, clock }: DiskSources
     const devices = new Set(
       pod.spec?.containers.flatMap(({ volumeDevices = [] }) => volumeDevices.map(({ name }) => name)),
     );
-    // Volumes are measured one after another: those that hang must not take all threads for files.
+    // Volumes are measured sequentially, so that hung volumes cannot occupy all file I/O threads.
     for (const volume of pod.spec?.volumes ?? []) {
       const path = volumePaths.get(volume.name);
       const claim = claimNameOf(pod, volume);
-      // A directory of the host is not the Pod's.
+      // A hostPath directory does not count towards the Pod's usage.
       if (path === undefined || !isWanted(claim) || (claim === undefined && !isMade(volume))) continue;
-      // A block volume has no file system that could be asked.
+      // A block volume has no file system to measure.
       if (devices.has(volume.name)) continue;
       const space = await orNothing(places.diskSpace?.(path));
       if (space === undefined) continue;
@@ -114,7 +114,7 @@ export interface MeasuredPod {
 export interface DiskRoom {
   bytes: number;
   availableBytes: number;
-  /** 0: they are not counted. */
+  /** The total number of inodes; 0 if inodes are not counted. */
   inodes: number;
   inodesFree: number;
 }
@@ -124,7 +124,7 @@ export interface HostRoom {
   memoryAvailableBytes: number;
   /** The disk with the node's data. */
   disk?: DiskRoom;
-  /** The disk with the engine's images and containers; absent if it is the same one, or unknown. */
+  /** The disk with the container engine's images and containers; absent if it is the node's data disk, or unknown. */
   imageDisk?: DiskRoom;
   pids?: { max: number; used: number };
 }

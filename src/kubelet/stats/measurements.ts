@@ -19,7 +19,7 @@ export interface PodStats {
   disk?: PodDisk;
 }
 
-/** The part that has history. */
+/** The subset of a node's statistics for which history is recorded. */
 export interface MeasuredNode {
   atMs: number;
   machine: { cpuMillis: number; memoryBytes: number };
@@ -33,6 +33,6 @@ export interface NodeStats extends MeasuredNode {
   nodeName: string;
   startedAtMs: number;
   imageDisk: HostRoom['imageDisk'] | undefined;
-  /** Averages. */
+  /** The average usage between two samples. */
   report: UsageReport;
 }

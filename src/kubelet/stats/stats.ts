@@ -1,7 +1,7 @@
 /**
- * The measurements of a node and its containers, in the three forms of Kubernetes' kubelet: /stats/summary for programs,
- * /metrics/cadvisor and /metrics/resource for Prometheus (the kubelet's own metrics: metrics/). Nothing is measured without a
- * request.
+ * Serves node and container statistics in the three formats of Kubernetes' kubelet: /stats/summary for programs, and
+ * /metrics/cadvisor and /metrics/resource for Prometheus. The kubelet's own metrics are in metrics/. Measurements are
+ * taken only on request.
  */
 import type { InterfaceTraffic, Runtime } from '#src/base/ports/runtime.ts';
 import type { DiskMeter, HostRoom, MeasuredPod } from './disk-meter.ts';
@@ -37,7 +37,7 @@ export async function collectStats(options: StatsOptions, { withDisk } = { withD
       return { pod, containers, network, disk: await options.disk.measure({ pod, containerIds, volumePaths }) };
     }),
   );
-  // Values that could not be measured are left out, as everywhere.
+  // Values that could not be measured are omitted.
   const room = await options.room?.().catch(() => undefined);
   return {
     nodeName,
@@ -53,7 +53,7 @@ export async function collectStats(options: StatsOptions, { withDisk } = { withD
   };
 }
 
-/** Returns the answer to a request for statistics; undefined: the path is another one. */
+/** Creates the handler for statistics requests. The handler returns undefined for any other path. */
 export function createStats(
   options: StatsOptions,
 ): (path: string) => Promise<{ type: string; body: string } | undefined> {

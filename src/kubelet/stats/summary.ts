@@ -37,12 +37,12 @@ function networkPart(time: string, interfaces: readonly InterfaceTraffic[] | und
     txBytes: sent.bytes,
     txErrors: sent.errors,
   }));
-  // The first is the way out.
+  // The default interface is eth0, or else the first interface.
   const main = all.find(({ name }) => name === 'eth0') ?? all[0];
   return main === undefined ? {} : { network: { time, ...main, interfaces: all } };
 }
 
-/** The numbers of a file system, with the part that belongs to this object. */
+/** Returns a file system's statistics, with `usedBytes` set to the share of one Pod, container or volume. */
 const usedPart = (time: string, room: DiskSpace | undefined, usedBytes: number): object => ({
   ...(room ? diskPart(time, room) : { time }),
   usedBytes,
@@ -54,7 +54,7 @@ function podDisk({ disk: own, imageDisk }: NodeStats, { pod, disk }: PodStats): 
   const time = formatTime(disk.atMs);
   const { namespace } = pod.metadata;
   const sources = new Map((pod.spec?.volumes ?? []).map((volume) => [volume.name, volume]));
-  // A volume in memory is no file on disk.
+  // A memory-backed emptyDir uses no disk space.
   const isLocal = ({ name, claim }: VolumeStats): boolean =>
     claim === undefined && sources.get(name)?.emptyDir?.medium !== 'Memory';
   const written = [...disk.containers.values()].map((one) => (one.writtenBytes ?? 0) + one.logBytes);
@@ -139,7 +139,7 @@ export function summaryOf(stats: NodeStats): object {
       ...(node ? { cpu: node.cpu, memory: { ...node.memory, availableBytes } } : {}),
       ...networkPart(time, stats.network),
       ...(fs ? { fs } : {}),
-      // The field for usage is about images only, which are not counted.
+      // `usedBytes` is omitted, because here it means the size of the images, which is not measured.
       ...(imageDisk ? { runtime: { imageFs: diskPart(time, imageDisk) } } : {}),
     },
     pods: stats.pods.map((pod) => podPart(stats, pod)),

@@ -1,6 +1,7 @@
 /**
- * Prometheus' text of a node's numbers: in cAdvisor's names and labels, which dashboards ask for, and in the shorter form of
- * the kubelet's own. Pure. Source: cAdvisor 0.52 docs/storage/prometheus.md, Kubernetes 1.36 pkg/kubelet/metrics/collectors.
+ * Formats a node's statistics as Prometheus text, both with cAdvisor's names and labels, which dashboards query, and as
+ * the kubelet's shorter resource metrics. Pure. Source: cAdvisor 0.52 docs/storage/prometheus.md, Kubernetes 1.36
+ * pkg/kubelet/metrics/collectors.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
@@ -20,7 +21,7 @@ interface Family {
 const MICROS = 1_000_000;
 const CPU_PERIOD_MICROS = 100_000;
 
-/** Takes samples one by one. A value that was not measured is left out. */
+/** Receives metric samples one at a time. An undefined value was not measured and is omitted. */
 export interface Figures {
   add(family: readonly [string, Family['type'], string], labels: Labels, value: number | undefined): void;
 }
@@ -109,7 +110,10 @@ function addUsage(text: Figures, labels: Labels, usages: readonly ContainerUsage
   text.add(PROCESSES, labels, sum(usages.map(({ processes }) => processes)));
 }
 
-/** The numbers by device, as dashboards select them; one total if the engine gives no breakdown. */
+/**
+ * Adds disk I/O metrics per device, which is how dashboards select them, or one total if the engine reports no
+ * breakdown.
+ */
 function addDisk(text: Figures, labels: Labels, usages: readonly ContainerUsage[]): void {
   const all = usages.flatMap(({ devices = [] }) => devices);
   const names = [...new Set(all.map(({ device }) => device))];
@@ -153,7 +157,10 @@ function addTraffic(text: Figures, labels: Labels, interfaces: readonly Interfac
 
 const NOBODY = { container: '', image: '', name: '', namespace: '', pod: '' };
 
-/** The id is that of the Pod's cgroup in Kubernetes, by which dashboards distinguish a Pod from its containers. */
+/**
+ * Returns a Pod's metric labels. `id` is the path of the Pod's cgroup in Kubernetes, which dashboards use to
+ * distinguish a Pod from its containers.
+ */
 function podLabels(pod: Pod): Labels {
   const { namespace = '', name = '', uid = '' } = pod.metadata;
   const qos = qosClassOf(pod).toLowerCase();

@@ -1,6 +1,6 @@
 /**
- * `kubelet.usage`: the resources that this node and its Pods use, for metrics.k8s.io. Nothing is measured without a request;
- * the first request, and one after a long time, waits for two samples.
+ * Serves `kubelet.usage`: the resource usage of this node and its Pods, for metrics.k8s.io. Measurements are taken only
+ * on request. The first request, or a request after a long idle period, waits for two samples.
  */
 import type { Usage, UsageReport } from '#src/api/usage.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -14,15 +14,15 @@ import type { ContainerState, ContainerUsage, Runtime } from '#src/base/ports/ru
 export interface OwnUsage {
   cpuMicros: number;
   memoryBytes: number;
-  /** Containers are in these numbers. */
+  /** True if these numbers include the usage of containers. */
   isWhole: boolean;
 }
 
-/** A report is given again for this time. */
+/** How long a usage report is cached. */
 export const FRESH_MS = 5_000;
 /** The time between two samples, when there is no earlier one to compare with. */
 export const SPAN_MS = 1_000;
-/** An average over a longer time says little about now. */
+/** The longest averaging window. An average over a longer time says little about current usage. */
 export const WINDOW_MS_MAX = 60_000;
 
 export interface Sample {
@@ -34,7 +34,7 @@ export interface Sample {
 
 export interface UsageMeter {
   report(): Promise<UsageReport>;
-  /** The latest report, with the sample that it was made of. */
+  /** Returns the latest report and the sample from which it was computed. */
   latest(): Promise<{ report: UsageReport; sample: Sample }>;
 }
 
@@ -51,7 +51,7 @@ export function createUsageMeter(options: {
 
   async function sample(): Promise<Sample> {
     const containers = await measureContainers().catch((error: unknown) => {
-      // The node itself can be measured all the same.
+      // The node can still be measured without its containers.
       options.log.debug('containers cannot be measured', { error: messageOf(error) });
       return [];
     });
@@ -94,7 +94,7 @@ export function createUsageMeter(options: {
   };
 }
 
-/** Pure: averages between two samples. */
+/** Computes the average usage between two samples. Pure. */
 export function compare(before: Sample, now: Sample): UsageReport {
   const windowMs = Math.max(1, Math.round(now.monotonicMs - before.monotonicMs));
   const earlier = new Map(before.containers.map(({ id, used }) => [id, used.cpuMicros]));
@@ -102,7 +102,7 @@ export function compare(before: Sample, now: Sample): UsageReport {
   const sum: Usage = { cpuNanos: 0, memoryBytes: 0 };
   for (const { id, podUid, name, used, startedAtMs = 0 } of now.containers) {
     const { cpuMicros, memoryBytes } = used;
-    // A container that has started since the first sample has used all of its time since then.
+    // A container that started after the first sample has used all of its CPU time since its start.
     const lived = Math.min(windowMs, Math.max(1, now.wallMs - startedAtMs));
     const from = earlier.get(id);
     if (from === undefined && lived === windowMs) continue;
@@ -132,7 +132,7 @@ function ownUsage(
   return { cpuNanos: cpuNanos + sum.cpuNanos, memoryBytes: own.memoryBytes + sum.memoryBytes };
 }
 
-/** Billionths of a processor. A process that ended takes its account along: never less than nothing. */
+/** Returns CPU usage in nanocores. The result is clamped to 0, because the counter drops when a process exits. */
 function rate(cpuMicros: number, windowMs: number): number {
   return Math.max(0, Math.round((cpuMicros * 1_000_000) / windowMs));
 }

@@ -1,4 +1,4 @@
-/** Checks the headers of streams to this node's containers. Faults: KUBELET_HEADER. */
+/** Validates the headers of streams to this node's containers. Faults: KUBELET_HEADER. */
 import { Fault } from '#src/base/fault.ts';
 import { isCount, isFlag, isListOf, isOneOf, isText, misfit, optional, type Shape } from '#src/base/shape.ts';
 
@@ -11,7 +11,7 @@ export interface LogHeader {
   timestamps?: boolean;
   tailLines?: number;
   sinceSeconds?: number;
-  /** RFC 3339. */
+  /** The time from which to return logs, in RFC 3339 format. */
   sinceTime?: string;
   limitBytes?: number;
   stream?: 'stdout' | 'stderr';
@@ -33,7 +33,7 @@ export interface DialHeader {
   /** The uid of the Pod; empty: any Pod of this name. */
   uid: string;
   port: number;
-  /** Speak TLS to the server; the stream carries what is inside. */
+  /** If true, the kubelet connects to the server over TLS, and the stream carries the plaintext. */
   tls?: boolean;
 }
 
@@ -45,7 +45,7 @@ interface Headers {
 
 const NAME = isText(253);
 const PLACE = { namespace: NAME, pod: NAME };
-/** A command line is bounded by the URL that brings it. */
+/** The maximum number of command arguments. A command line is already limited by the length of the request URL. */
 const WORDS_MAX = 65_536;
 const WORD_MAX = 1024 * 1024;
 const SIDE_MAX = 65_535;
@@ -81,7 +81,7 @@ export function checkedHeader<T extends keyof Headers>(method: T, header: unknow
   throw new Fault('KUBELET_HEADER', why, 'never');
 }
 
-/** Returns true if this is the size of a terminal, as kubectl sends it. */
+/** Returns true if the value is a terminal size in the format that kubectl sends. */
 export function isSize(value: unknown): value is { Width?: number; Height?: number } {
   const side = optional((length) => isCount(length) && (length as number) <= SIDE_MAX);
   return misfit(value, { Width: side, Height: side }) === undefined;

@@ -1,6 +1,7 @@
 /**
- * Volumes of claims: directories of this host that outlive their Pods. Volumes of the class local-path are stored next to
- * those of Pods, under the volume's name in place of a Pod's uid, and are removed with the volume.
+ * PersistentVolumeClaim volumes: directories on this host that outlive their Pods. A local-path volume is stored next
+ * to the Pod volumes, under the volume's name instead of a Pod's uid, and its directory is removed when the
+ * PersistentVolume is deleted.
  */
 import { RESIZE_PENDING } from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';
@@ -39,14 +40,14 @@ const NOT_REMOVED: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-/** A directory that could not be removed, or an API that did not answer. */
+/** The retry delay after a directory could not be removed or the API server did not respond. */
 const REMOVE_RETRY_MS = 10_000;
 
 export interface ClaimPlace {
   pod: Pod;
   nodeName: string;
   references: ClaimReferences & CsiReferences;
-  /** The Pod runs on from an earlier life of this node. */
+  /** True if the Pod was already running before this node process started. */
   isRunning?: boolean;
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
 }
@@ -93,7 +94,7 @@ export async function openClaim(
   const { fsGroup, fsGroupChangePolicy } = pod.spec?.securityContext ?? {};
   if (local !== undefined) {
     await volumes.openHostPath({ path: local.path, type: 'Directory' });
-    // As in Kubernetes, the files keep their group while any Pod works with them.
+    // As in Kubernetes, fsGroup is not applied again while any Pod is using the files.
     if (fsGroup !== undefined && !place.isReadOnly && !place.isRunning && !isUsedByOthers(place, name))
       await volumes.giveToGroup({ path: local.path, fsGroup, unlessRootHas: fsGroupChangePolicy === 'OnRootMismatch' });
     return local.path;
@@ -112,7 +113,7 @@ export async function openClaim(
       ...(fsGroup === undefined ? {} : { fsGroup }),
       mustExist: isMarked(volume),
     });
-    // This is not awaited: without a quorum Pods start all the same. `tendClaim` tries again.
+    // This is not awaited, so that Pods can start without a quorum. `tendClaim` retries on failure.
     void markUsed(volume, place.client);
     return made.hostPath;
   } catch (error) {
@@ -124,7 +125,10 @@ export async function openClaim(
   }
 }
 
-/** A Pod with a fixed nodeName comes to its node without the scheduler, which would have kept it away. */
+/**
+ * Returns true if another Pod on this node has the claim mounted. A Pod with a fixed nodeName bypasses the scheduler,
+ * which would have kept it off this node.
+ */
 function isUsedByOthers({ pod, neighbours }: ClaimPlace, claim: string): boolean {
   return (neighbours?.() ?? []).some(
     ({ pod: other, volumePaths }) =>
@@ -134,7 +138,10 @@ function isUsedByOthers({ pod, neighbours }: ClaimPlace, claim: string): boolean
   );
 }
 
-/** A block volume is a device of containers, and another one a folder. */
+/**
+ * Returns an error message if a container uses the claim in the wrong mode: a Block volume belongs in volumeDevices,
+ * any other in volumeMounts.
+ */
 function misuseOf(pod: Pod, claim: string, volumeMode = 'Filesystem'): string | undefined {
   const { volumes = [], containers = [], initContainers = [] } = pod.spec ?? {};
   const names = new Set(volumes.filter((one) => claimNameOf(pod, one) === claim).map(({ name }) => name));
@@ -148,7 +155,10 @@ function misuseOf(pod: Pod, claim: string, volumeMode = 'Filesystem'): string | 
 
 const isMarked = ({ metadata }: PersistentVolume): boolean => metadata.annotations?.[DIRECTORY_USED] !== undefined;
 
-/** Note that the directory of the volume was made: from now on a missing one is a loss, and no first use. Never rejects. */
+/**
+ * Annotates the PersistentVolume to record that its directory was created. From then on, a missing directory means data
+ * loss rather than first use. Never rejects.
+ */
 async function markUsed(volume: PersistentVolume, client: Client): Promise<void> {
   if (isMarked(volume)) return;
   const { name = '', uid = '' } = volume.metadata;
@@ -156,7 +166,10 @@ async function markUsed(volume: PersistentVolume, client: Client): Promise<void>
   await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body }).catch(() => undefined);
 }
 
-/** Looks after a claim that a Pod uses: work that its start did not wait for, and changes since. */
+/**
+ * Reconciles a claim that a Pod uses: finishes the work that the Pod's start did not wait for, and applies later
+ * changes.
+ */
 export async function tendClaim(
   name: string,
   place: ClaimPlace & { csi?: CsiVolumes | undefined; client: Client },
@@ -168,11 +181,11 @@ export async function tendClaim(
   await growClaim(name, place);
 }
 
-/** A directory of this node. */
+/** Returns true if the PersistentVolume is a local-path directory on this node. */
 const isHere = ({ spec }: PersistentVolume, nodeName: string): boolean =>
   spec?.csi?.driver === LOCAL_PATH && spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] === nodeName;
 
-/** The volume was made larger: its file system follows while it is in use. */
+/** Expands the file system of a claim's volume, while it is in use, after the volume has been enlarged. */
 export async function growClaim(
   name: string,
   place: ClaimPlace & { csi?: CsiVolumes | undefined; client: Client },
@@ -196,7 +209,10 @@ export interface VolumeRemover {
   stop(): void;
 }
 
-/** Removes the directories of volumes that are being deleted, and says so: that is when the volume goes. */
+/**
+ * Removes the directories of PersistentVolumes that are being deleted, and then their finalizer, which completes the
+ * deletion.
+ */
 export function createVolumeRemover(options: {
   client: Client;
   clock: Clock;
@@ -211,7 +227,10 @@ export function createVolumeRemover(options: {
   const busy = new Set<string>();
   let timer: Timer | undefined;
 
-  /** No claim holds it any more: the binder took its own finalizer away. */
+  /**
+   * Returns true if the directory can be removed: the volume is being deleted, and the binder has removed its
+   * protection finalizer.
+   */
   const isDue = (volume: PersistentVolume): boolean => {
     const { finalizers = [], deletionTimestamp } = volume.metadata;
     const isFree = finalizers.includes(DIRECTORY_FINALIZER) && !finalizers.includes(VOLUME_PROTECTION);

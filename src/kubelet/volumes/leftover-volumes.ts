@@ -1,11 +1,11 @@
 /**
- * Volumes of Secrets, ConfigMaps and tokens as an earlier process of this node has left them. A container that starts while no server
- * answers gets these, unless a token in them has expired.
+ * Reuses the Secret, ConfigMap and token volumes that an earlier process of this node left on the host. A container
+ * that starts while no API server is reachable gets these volumes, unless a token in them has expired.
  */
 import type { Volume } from '#src/api/objects/volume.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 
-/** Undefined if there is none, or it is of no use any more. */
+/** Returns the host path of a leftover volume; undefined if there is none or it is no longer usable. */
 export async function leftVolume(
   volumes: Volumes,
   { at, volume, nowMs }: { at: VolumeName; volume: Volume; nowMs: number },
@@ -17,7 +17,7 @@ export async function leftVolume(
   return isGood ? left.hostPath : undefined;
 }
 
-/** When a token expires, wall clock; -Infinity for what is none. */
+/** Returns a token's expiry as wall-clock ms, or -Infinity if the bytes are not a valid token. */
 function endOf(token: Uint8Array | undefined): number {
   const [, claims = ''] = new TextDecoder().decode(token).split('.');
   try {

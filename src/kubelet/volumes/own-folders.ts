@@ -1,6 +1,7 @@
 /**
- * Folders of a machine that belong to one node: of several nodes on a machine each has its own. A Pod that mounts such a folder
- * from its host is given that of its node, and one that mounts a parent folder finds the node's own in its place.
+ * Host folders that belong to one node, such as /var/lib/kubelet. When several nodes share a machine, each has its own
+ * set. A Pod that mounts such a folder as a hostPath gets the folder of its node, and a Pod that mounts a parent folder
+ * gets the node's folder mounted over the machine's.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -26,9 +27,9 @@ const plain = (path: string): string =>
     .join('/')}`;
 
 export interface OwnFolders {
-  /** The path at which this node has a folder that a Pod names by its path on the host. */
+  /** Maps a Pod's hostPath to the path at which this node stores that folder. */
   pathOf(path: string): string;
-  /** The mounts of a container, including those that overlay its others. */
+  /** Returns a container's mounts plus the extra mounts that overlay them with this node's folders. */
   cover(mounts: ContainerMount[]): Promise<ContainerMount[]>;
 }
 
@@ -41,7 +42,8 @@ export function createOwnFolders(options: {
   const reported = new Set<string>();
 
   /**
-   * Returns true if the path is a folder or can be made one: a mount needs that, and the Pod may have its own mount read-only.
+   * Returns true if the path is a folder or can be created as one. The mount point must exist beforehand, because the
+   * Pod's parent mount may be read-only.
    */
   const canBeCovered = async (path: string): Promise<boolean> => {
     try {
@@ -55,13 +57,15 @@ export function createOwnFolders(options: {
     }
   };
 
-  /** The mounts that cover parts of a mount of the folder `source`; undefined: that is not possible. */
+  /**
+   * Returns the mounts that overlay this node's folders on a mount of `source`; undefined if they cannot be overlaid.
+   */
   const coversOf = async (
     mount: ContainerMount,
     source: string,
     taken: ReadonlySet<string>,
   ): Promise<ContainerMount[] | undefined> => {
-    // Mounts below one that is shared with the host would appear on the host, too.
+    // Mounts below a Bidirectional mount would propagate to the host.
     if (mount.propagation === 'Bidirectional') return [];
     const { subPath: _, ...common } = mount;
     const covers: ContainerMount[] = [];
@@ -83,7 +87,8 @@ export function createOwnFolders(options: {
       for (const mount of mounts) {
         const source = plain(`${mount.hostPath}/${mount.subPath ?? ''}`);
         const covers = await coversOf(mount, source === '/' ? '' : source, taken);
-        // A collector is served better by its node's logs alone than by the machine's without them.
+        // If the overlay is impossible, a log collector gets only its node's logs, which is more useful than the
+        // machine's logs without them.
         const isReplaced = covers === undefined && source === LOGS;
         all.push(isReplaced ? { ...mount, hostPath: pathOf(`${LOGS}/pods`).replace(/\/pods$/, '') } : mount);
         all.push(...(covers ?? []));

@@ -1,7 +1,7 @@
 /**
- * Backup agents (Velero's node-agent) look for the volumes of other Pods in the folder of the kubelet, as
- * `pods/UID/volumes/PLUGIN/NAME`. From the moment that such an agent is prepared on this node, emptyDirs and volumes of claims are
- * mounted there, too. The volumes of CSI drivers always are.
+ * Exposes volumes to backup agents such as Velero's node-agent, which expect the volumes of other Pods in the kubelet's
+ * folder, at `pods/UID/volumes/PLUGIN/NAME`. Once such an agent is being prepared on this node, emptyDir and claim
+ * volumes are also mounted there. CSI volumes are always mounted there.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
@@ -18,22 +18,26 @@ const FOLDERS = /^\/var\/lib\/kubelet(\/pods)?\/?$/;
 
 interface Note {
   shownPodUid: string;
-  /** The mount point, below the folder. */
+  /** The mount point, relative to the kubelet's folder. */
   target: string;
 }
 
 export interface ShownVolumes {
   /**
-   * `paths`: the path of each volume on this host. Resolves at once, except for a backup agent: what is mounted after its
-   * start, it may not see. A failure is reported, and is no reason to end the Pod.
+   * Mounts a Pod's volumes in the kubelet's folder. `paths` has each volume's path on this host. Resolves immediately
+   * unless the Pod is a backup agent, which might not see mounts that are added after it starts. A failure is reported
+   * but does not stop the Pod.
    */
   show(pod: Pod, paths: ReadonlyMap<string, string>): Promise<void>;
   hide(podUid: string): Promise<void>;
-  /** Unmount the volumes of Pods that are gone. */
+  /** Unmounts the volumes of Pods that no longer exist. */
   sweep(podUids: ReadonlySet<string>): void;
 }
 
-/** A driver of volumes mounts these folders, too, and shares what it mounts there with the host. */
+/**
+ * Returns true if the Pod mounts the kubelet's folder, as backup agents do. Volume drivers mount it too, but with
+ * Bidirectional propagation, so they are excluded.
+ */
 export const isAgent = ({ spec }: Pod): boolean =>
   (spec?.volumes ?? []).some(
     ({ name, hostPath }) =>
@@ -51,14 +55,17 @@ export function createShownVolumes(options: {
 }): ShownVolumes {
   const { folder, log, pods, references } = options;
   const inSequence = createSequences();
-  /** The Pods whose volumes are mounted, by uid: an agent that comes later wants to see them, too. */
+  /**
+   * The Pods whose volumes are mounted, keyed by uid, so that their volumes can be exposed to an agent that starts
+   * later.
+   */
   const present = new Map<string, { pod: Pod; paths: ReadonlyMap<string, string> }>();
   let notes: Map<string, Note> | undefined;
   let hasReported = false;
 
   const known = async (): Promise<Map<string, Note>> => {
     const found = notes ?? ((await folder?.notes()) as object[] | undefined) ?? [];
-    // Another call may have read the notes meanwhile.
+    // A concurrent call may have loaded the mount records meanwhile.
     notes ??= new Map(
       (found as object[]).filter((note): note is Note => 'shownPodUid' in note).map((note) => [note.target, note]),
     );
@@ -74,7 +81,7 @@ export function createShownVolumes(options: {
       const place = source === undefined ? undefined : await placeOf(pod, volume, references(namespace));
       const note: Note = { shownPodUid: uid, target: `pods/${uid}/volumes/${place}` };
       if (source === undefined || place === undefined || all.has(note.target)) continue;
-      // An emptyDir is located there unless it is of an earlier release.
+      // An emptyDir is already stored at the target, unless an earlier release created it.
       if (source === folder?.hostPath(note.target)) continue;
       await folder?.save(nameOf(note), note);
       all.set(note.target, note);
@@ -120,7 +127,7 @@ export function createShownVolumes(options: {
       if (isNew && isAgent(pod)) await Promise.all([...present.keys()].map(tryToShow));
       else if (pods().some(isAgent)) void tryToShow(uid);
     },
-    // If this fails, the sweep hides the volumes: the Pod need not wait for it.
+    // If unmounting fails, the sweep retries it, so the Pod does not have to wait.
     async hide(podUid) {
       present.delete(podUid);
       await hide(podUid).catch(() => undefined);
@@ -133,7 +140,10 @@ export function createShownVolumes(options: {
   };
 }
 
-/** The path that Kubernetes' kubelet gives the volume; undefined if it has none, or its driver has mounted it there. */
+/**
+ * Returns the path that Kubernetes' kubelet would give the volume; undefined if it has none, or its driver already
+ * mounts it there.
+ */
 async function placeOf(pod: Pod, volume: Volume, references: ClaimReferences): Promise<string | undefined> {
   if (volume.emptyDir) return `kubernetes.io~empty-dir/${volume.name}`;
   const claimName = claimNameOf(pod, volume);

@@ -1,4 +1,7 @@
-/** The ServiceAccount tokens of one Pod: asked for with this node's identity, bound to the Pod, renewed before they end. */
+/**
+ * The ServiceAccount tokens of one Pod. They are requested with this node's identity, bound to the Pod, and renewed
+ * before they expire.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ServiceAccountTokenProjection } from '#src/api/objects/volume.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -6,32 +9,41 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLOCK_SKEW_MS, isInFuture } from '#src/base/stored-time.ts';
 
-/** Kubernetes' kubelet renews after this part of a token's life, or after a day. */
+/**
+ * The fraction of a token's lifetime after which Kubernetes' kubelet renews it. Renewal happens after a day at the
+ * latest.
+ */
 const RENEW_AFTER = 0.8;
 const RENEW_AFTER_MS_MAX = 24 * 3_600_000;
 const EXPIRATION_SECONDS_DEFAULT = 3600;
-/** After a larger step of the clock the dates in a token may be wrong, and the API may refuse it. */
+/**
+ * The largest tolerated jump of the wall clock. After a larger jump, a token's timestamps may be wrong and the API
+ * server may reject it.
+ */
 const CLOCK_STEP_MS_MAX = 30_000;
 
 interface Kept {
   token: string;
-  /** Monotonic ms, counted from when it came: the clocks of two nodes may differ. */
+  /**
+   * The renewal time in monotonic ms, measured from when the token was obtained, because the wall clocks of two nodes
+   * may differ.
+   */
   renewAtMs: number;
   endsAtMs: number;
-  /** The time of day minus the monotonic time when it came. It changes when the clock is set. */
+  /** Wall-clock time minus monotonic time when the token was obtained. The offset changes when the clock is set. */
   offsetMs: number;
 }
 
 export interface PodTokens {
-  /** @throws ApiError when there is none that is still good. */
+  /** @throws ApiError if no valid token is cached and none can be obtained. */
   tokenFor(pod: Pod, source: ServiceAccountTokenProjection): Promise<string>;
 }
 
-/** Keeps the tokens of one Pod, as many as its volumes have token sources. */
+/** Creates the token cache of one Pod, with one token for each token source in its volumes. */
 export function createPodTokens(host: {
   client: Pick<Client, 'requestToken'>;
   clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
-  /** Called with the reason when a new token cannot be had and the old one is used on. */
+  /** Called with the reason when renewal fails and the old token stays in use. */
   onFailure: (why: string) => void;
 }): PodTokens {
   const { client, clock } = host;
@@ -54,7 +66,7 @@ export function createPodTokens(host: {
         },
       },
     );
-    // A server whose clock is ahead makes a token that is not valid yet once that clock is corrected.
+    // A server whose clock is ahead issues a token that will be "not yet valid" once that clock is corrected.
     const isAhead = isInFuture(Date.parse(status?.expirationTimestamp ?? '') - seconds * 1000, clock.wallMs());
     return {
       token: status?.token ?? '',

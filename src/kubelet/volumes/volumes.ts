@@ -83,7 +83,7 @@ function downwardFiles(items: DownwardAPIVolumeFile[], mode: number, pod: Pod, f
   return files;
 }
 
-/** The files of a volume that is made of objects; undefined for other kinds of volume. */
+/** Returns the files of a volume that is built from API objects; undefined for other kinds of volume. */
 async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<Files | undefined> {
   const { facts, references } = from;
   if (volume.configMap)
@@ -114,7 +114,10 @@ async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<F
   return files;
 }
 
-/** A token is for the Pod's own user, when all containers have the same, or for its fsGroup; otherwise for all. */
+/**
+ * Chooses the owner of a token file. The file is readable by the Pod's user if all containers share one, otherwise by
+ * the Pod's fsGroup, and otherwise by everyone.
+ */
 function ownerOf({ spec }: Pod): { owner?: number } {
   const shared = spec?.securityContext ?? {};
   const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
@@ -133,15 +136,18 @@ export interface VolumeSources {
   client: Client;
   /** The volumes of CSI drivers; absent if there are no drivers here. */
   csi?: CsiVolumes | undefined;
-  /** The node's own folders; absent: the Pod gets each path of the host as it is. */
+  /** Maps hostPaths to this node's own folders. If absent, the Pod gets each hostPath unchanged. */
   folders?: Pick<OwnFolders, 'pathOf'>;
-  /** The Pods of this node with what is mounted for them, by volume; absent if they are not known. */
+  /** Lists the Pods of this node with their mounted paths by volume name; absent if that information is unavailable. */
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
-  /** Brings an image to this node for the Pod. */
+  /** Makes an image available on this node for the Pod, according to the pull policy. */
   getImage?: (image: string, policy: 'Always' | 'IfNotPresent' | 'Never') => Promise<{ engineImage?: string }>;
-  /** Wall clock. With it a new mount takes what an earlier process has written, while no server answers. */
+  /**
+   * The wall clock. If it is provided and no API server is reachable, a new mount reuses the files that an earlier
+   * process wrote.
+   */
   nowMs?: () => number;
-  /** The Pod runs on from an earlier life of this node, so its mounts stay as they are. */
+  /** True if the Pod was already running before this node process started, so its mounts are left unchanged. */
   isRunning?: boolean;
 }
 
@@ -153,13 +159,13 @@ export interface MountedVolumes {
 }
 
 export interface MountResult extends MountedVolumes {
-  /** Sentences in Kubernetes' words (FailedMount), one a volume. */
+  /** One FailedMount message for each failed volume, worded as in Kubernetes. */
   failures: string[];
 }
 
 /**
- * Make the volumes that are absent or have changed since `before`. Each volume is handled by itself: one whose source is gone keeps
- * its files, and the others are updated.
+ * Creates the volumes that are missing and updates those that have changed since `before`. Volumes are handled
+ * independently: a volume whose source was deleted keeps its files, and the others are still updated.
  */
 export async function mountVolumes(
   volumes: Volumes,
@@ -173,7 +179,8 @@ export async function mountVolumes(
     try {
       await mountVolume(volumes, { volume, pod, from, result });
     } catch (error) {
-      // A volume that no container uses holds up nothing. It is still made where possible, for an ephemeral container.
+      // A volume that no container uses does not block the Pod. It is still created if possible, for a later ephemeral
+      // container.
       if (used.has(volume.name))
         result.failures.push(`MountVolume.SetUp failed for volume "${volume.name}" : ${messageOf(error)}`);
     }
@@ -203,13 +210,13 @@ async function mountVolume(
     const left =
       isNew && isUnanswered(error) ? await leftVolume(volumes, { at, volume, nowMs: from.nowMs!() }) : undefined;
     if (left === undefined) throw error;
-    // Nothing counts as written, so the next look with an answer brings it up to date.
+    // The files are not recorded as written, so the next sync that reaches the API server updates them.
     paths.set(name, left);
     return;
   }
   if (files) {
     if (paths.has(name) && isSame(files, written.get(name))) return;
-    // As the kubelet of Kubernetes: only ConfigMaps are on the disk.
+    // As in Kubernetes' kubelet, only ConfigMap volumes are stored on disk.
     const isSecret = volume.configMap === undefined;
     paths.set(name, (await volumes.write({ ...common, files, isSecret })).hostPath);
     written.set(name, files);
@@ -239,7 +246,7 @@ async function publish({ csi, isRunning = false }: VolumeSources, volume: CsiVol
   return await csi.publish(volume, { isRunning });
 }
 
-/** Make a volume that is made once and then belongs to the containers. */
+/** Creates a volume that is set up once and afterwards changed only by the containers. */
 async function makeVolume(
   volumes: Volumes,
   volume: Volume,
@@ -275,7 +282,8 @@ async function makeVolume(
   }
   if (!volume.hostPath) throw new Fault('KUBELET_VOLUME', 'this kind of volume is not supported here', 'never');
   const { type = '' } = volume.hostPath;
-  // Drivers and collectors of logs find what is their node's where they look for it.
+  // Map the path to this node's own folder, so that drivers and log collectors find their node's files at the usual
+  // paths.
   const path = folders?.pathOf(volume.hostPath.path) ?? volume.hostPath.path;
   await volumes.openHostPath({ path, type });
   return path;
