@@ -1,9 +1,10 @@
 /**
- * Finds out when a group of real processes had no leader. Each node's log says what it took itself for, which an isolated leader does
- * not know better; so the writes of clients count, too: what nobody acknowledges, nobody leads. Pure.
+ * Determines when a group of real processes had no leader. Each node logs the role that it believed it had, but an
+ * isolated leader does not know that it was replaced. Client writes are therefore used too: a period in which no write
+ * is acknowledged counts as leaderless. Pure.
  */
 
-/** What a node wrote about itself. */
+/** A log record in which a node reports its own Raft role. */
 export interface RoleNote {
   atMs: number;
   member: string;
@@ -12,7 +13,7 @@ export interface RoleNote {
 }
 
 export interface Account {
-  /** Of all nodes. */
+  /** The role records of all nodes. */
   notes: readonly RoleNote[];
   /** Every attempt to write, with the time of its acknowledgement. */
   writes: readonly { askedMs: number; ackedMs?: number }[];
@@ -23,16 +24,22 @@ export interface Account {
 }
 
 export interface Reigns {
-  /** The leaders, and since when each led. */
+  /** The leaders, each with the time at which it became leader. */
   leaders: [member: string, sinceMs: number][];
-  /** From the loss of a leader to the next one. */
+  /** The intervals from the loss of a leader to the election of the next. */
   failovers: [fromMs: number, toMs: number][];
-  /** The same, and times in which writes waited and none was acknowledged, although the leader stayed. */
+  /**
+   * The failovers, plus the intervals in which the leader did not change but writes were pending and none was
+   * acknowledged.
+   */
   gaps: [fromMs: number, toMs: number][];
   elections: number;
 }
 
-/** Writes may wait this long while there is a leader: a busy machine and a slow disk take some 100 ms. */
+/**
+ * How long writes may go unacknowledged before the time counts as a gap. A busy machine or a slow disk causes delays of
+ * a few hundred ms.
+ */
 export const SILENCE_MS = 500;
 
 export function reignsIn({ notes, writes, faults, fromMs, toMs }: Account): Reigns {
@@ -46,14 +53,15 @@ export function reignsIn({ notes, writes, faults, fromMs, toMs }: Account): Reig
     if (last?.member !== next.member) leaders.push([next.member, next.atMs]);
     if (last === undefined || next.atMs <= fromMs) continue;
     const isWithin = (atMs: number): boolean => atMs > last.atMs && atMs <= next.atMs;
-    // What last worked: a hung disk stops a leader long after the fault, since its followers write on.
+    // Use the last acknowledged write: a hung disk stops a leader only long after the fault, because its followers keep
+    // writing.
     const acked = acks.findLast(isWithin);
     const hit = faults.findLast(({ atMs, members }) => isWithin(atMs) && members.includes(last.member))?.atMs;
     const doubted = sorted.find(({ atMs, role }) => isWithin(atMs) && role !== 'leader')?.atMs;
     const lostMs = acked === undefined && hit === undefined ? (doubted ?? next.atMs) : Math.max(acked ?? 0, hit ?? 0);
     failovers.push([Math.max(fromMs, lostMs), next.atMs]);
   }
-  // Leaders before the time that is measured: the last of them led when it began.
+  // Of the leaders elected before the measured period, keep only the last, which was leading when the period began.
   const first = leaders.findLastIndex(([, sinceMs]) => sinceMs <= fromMs);
   const terms = sorted.filter(({ atMs }) => atMs <= toMs);
   const termAt = (untilMs: number): number =>
@@ -83,7 +91,7 @@ function silences(
   );
 }
 
-/** Times that overlap become one. */
+/** Merges overlapping intervals. */
 function joined(gaps: readonly [number, number][]): [number, number][] {
   const result: [number, number][] = [];
   for (const [fromMs, toMs] of gaps.toSorted((a, b) => a[0] - b[0])) {

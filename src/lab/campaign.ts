@@ -1,8 +1,8 @@
 /**
- * Gives out the runs of an experiment: first the safety runs with random faults, then each seed with every variant, so that pairs
- * are complete early. A variant that has failed gets no more runs. Workers ask for the next run; this file knows nothing of
- * processes. Only runs count that a single worker would have played, so results do not depend on the number or the speed of
- * workers.
+ * Hands out the runs of an experiment: first the safety runs with random faults, then each seed with every variant, so
+ * that paired results are complete early. A variant that has failed gets no more runs. Workers request the next run;
+ * this file does not manage processes. Only the runs that a single worker would have executed are counted, so results
+ * do not depend on the number or speed of workers.
  */
 import { Fault } from '#src/base/fault.ts';
 import { type Experiment, type Outcome, type Run, type Variant, worldOf } from './experiment.ts';
@@ -10,7 +10,7 @@ import { LEADERLESS_MAX, measuresOf, outcomesOf, pairedDifference, summaryOf } f
 
 /** The least number of pairs for an early stop: with fewer, a narrow interval can be chance. */
 const PAIRS_MIN = 20;
-/** The default number of safety runs for a variant with rules or planted mistakes of its own. */
+/** The default number of safety runs for a variant with its own rules or planted bugs. */
 const HUNTS = 4;
 
 export class Campaign {
@@ -18,10 +18,13 @@ export class Campaign {
   /** The outcomes of all runs, in the order in which they end. */
   readonly outcomes: Outcome[] = [];
   readonly total: number;
-  /** Stop when every difference is known to within this part of the first variant's mean; 0: never. */
+  /**
+   * The campaign stops early when every difference is known to within this fraction of the first variant's mean; 0
+   * disables early stopping.
+   */
   readonly precision: number;
   readonly #runs: Generator<Run, void, void>;
-  /** Runs that were given out and are not counted yet, in order. */
+  /** The runs that were handed out but are not counted yet, in order. */
   readonly #open: { run: Run; outcome?: Outcome }[] = [];
   /** Verdicts from all runs that have ended. A variant that has failed gets no more runs. */
   readonly #verdicts = new Verdicts();
@@ -37,7 +40,10 @@ export class Campaign {
     this.#runs = runsOf(experiment);
   }
 
-  /** Faults: LAB_NO_RUNS when there is nothing to play: the result would be empty and without an error. */
+  /**
+   * Throws if the experiment has no runs, which would otherwise yield an empty result without an error. Faults:
+   * LAB_NO_RUNS.
+   */
   requireRuns(): void {
     if (this.total > 0) return;
     const { name } = this.experiment;
@@ -45,7 +51,7 @@ export class Campaign {
     throw new Fault('LAB_NO_RUNS', message, 'never');
   }
 
-  /** No more runs begin. Those that have ended count. */
+  /** Stops handing out runs. Runs that have already finished are counted. */
   stop(): void {
     this.#isOver = true;
   }
@@ -62,20 +68,20 @@ export class Campaign {
     return undefined;
   }
 
-  /** Takes the outcome of any run, in any order. */
+  /** Records the outcome of a run. Outcomes may arrive in any order. */
   done(outcome: Outcome): void {
     this.outcomes.push(outcome);
     this.#verdicts.add(outcome);
     const found = this.#open.filter(
       ({ run, outcome: had }) => had === undefined && run.variant.name === outcome.variant && run.seed === outcome.seed,
     );
-    // The outcome of a safety run that never began lacks the mark of one.
+    // The outcome of a safety run that never started lacks `isHunt`, so fall back to the first match.
     const its = found.find(({ run }) => (run.hunt !== undefined) === (outcome.isHunt === true)) ?? found[0];
     if (its !== undefined) its.outcome = outcome;
     this.#count();
   }
 
-  /** The outcomes that count, in the order of the runs. */
+  /** Returns the counted outcomes, in the order of the runs. */
   sorted(): Outcome[] {
     return [...this.#counted];
   }
@@ -90,13 +96,13 @@ export class Campaign {
       if (this.precision === 0 || run.hunt !== undefined || !this.#isLastOf(run) || !this.#isKnown()) continue;
       this.#isOver = true;
       this.#open.length = 0;
-      // The experiment in the results names only the seeds that count.
+      // Trim the experiment's seed range, so that the results list only the counted seeds.
       const { seeds } = this.experiment;
       seeds.count = run.seed - seeds.first + 1;
     }
   }
 
-  /** Returns true if this run completes its seed, so that every variant has played it. */
+  /** Returns true if this is the last run of its seed, so that every variant has been run with that seed. */
   #isLastOf({ variant }: Run): boolean {
     const { variants } = this.experiment;
     const later = variants.slice(variants.findIndex(({ name }) => name === variant.name) + 1);
@@ -117,7 +123,7 @@ export class Campaign {
   }
 }
 
-/** Decides which variants have failed: at once, or by too many runs without a leader. */
+/** Decides which variants have failed, either through one failed run or through too many leaderless runs. */
 class Verdicts {
   readonly #counts = new Map<string, number>();
 
@@ -143,7 +149,9 @@ function* runsOf(experiment: Experiment): Generator<Run, void, void> {
     for (const variant of variants) yield { ...playedBy(experiment, variant), seed: seeds.first + i };
 }
 
-/** A run names its world once. */
+/**
+ * Returns the world and the variant of a run. The variant's own `world` is removed, so that the run holds it only once.
+ */
 export function playedBy(experiment: Experiment, variant: Variant): Pick<Run, 'world' | 'variant'> {
   const { world: _own, ...rest } = variant;
   return { world: worldOf(experiment, variant), variant: rest };

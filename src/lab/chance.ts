@@ -1,6 +1,7 @@
 /**
- * Draws faults, requests and link delays of a run from its seed and virtual time alone, independent of what the code under test
- * does. So two variants with one seed meet the same faults, the same requests and the same delays on each link.
+ * Draws a run's faults, requests and link delays from only its seed and virtual time, independently of the code under
+ * test. Two variants with the same seed therefore see the same faults, the same requests and the same delays on each
+ * link.
  */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import type { Distribution, FaultPlan, NetworkOf, World } from './experiment.ts';
@@ -20,14 +21,17 @@ export interface Request {
   atMs: number;
   kind: 'write' | 'read';
   key: number;
-  /** The index of the member that is asked first. */
+  /** The index of the member that receives the request first. */
   member: number;
 }
 
 /** The most requests in one run. More would take hours. */
 export const REQUESTS_MAX = 1_000_000;
 
-/** Each entry of the time line has a random stream of its own, so that another entry changes none of the existing ones. */
+/**
+ * Draws the faults of a run. Each timeline entry has its own random stream, so adding an entry does not change the
+ * others.
+ */
 export function faultsOf(world: World, seed: number): PlannedFault[] {
   const { faults, durationMs } = world;
   const planned = faults.flatMap((plan, at) =>
@@ -51,7 +55,10 @@ export function faultsOf(world: World, seed: number): PlannedFault[] {
   return planned.sort((a, b) => a.atMs - b.atMs);
 }
 
-/** A partition is a cut between every two members that share no group. Other faults stay as they are. */
+/**
+ * Expands a partition into a cut between every pair of members that share no group. Other faults are returned
+ * unchanged.
+ */
 function cutsOf(fault: PlannedFault, { groups }: FaultPlan, names: readonly string[]): PlannedFault[] {
   if (fault.kind !== 'split' && fault.kind !== 'bridge') return [fault];
   const [middle = ''] = fault.victims;
@@ -76,7 +83,7 @@ function momentsOf({ atMs = 0, everyMs }: FaultPlan, durationMs: number): number
   return Array.from({ length: Math.max(0, Math.floor((durationMs - atMs) / everyMs)) }, (_, i) => atMs + i * everyMs);
 }
 
-/** The members of a world, or its sites. */
+/** Returns the names of a world's sites, or of its members if it has no sites. */
 export const namesIn = ({ members, sites }: Pick<World, 'members' | 'sites'>): string[] =>
   sites?.map(({ name }) => name) ?? Array.from({ length: members }, (_, i) => `n${i + 1}`);
 
@@ -87,7 +94,7 @@ function drawn(victims: readonly string[], names: readonly string[], prng: Prng)
   );
 }
 
-/** The times of requests do not depend on how fast earlier ones are answered. */
+/** Generates the client requests of a run. Their times do not depend on how fast earlier requests complete. */
 export function* requestsOf({ load, members, durationMs }: World, seed: number): Generator<Request, void, void> {
   const prng = createPrng(seed, 'lab/load');
   const perSecond = load.writesPerSecond + load.readsPerSecond;
@@ -107,7 +114,7 @@ export interface LinkConditions {
   isLost(from: number, to: number, nowMs: number): boolean;
 }
 
-/** Two messages on one link in the same slot have the same delay. */
+/** The number of time slots per ms. Two messages on one link in the same slot have the same delay. */
 const SLOTS_PER_MS = 100;
 
 export function linkConditionsOf({ network }: Pick<World, 'network'>, seed: number): LinkConditions {
@@ -129,10 +136,10 @@ export function linkConditionsOf({ network }: Pick<World, 'network'>, seed: numb
   };
 }
 
-/** The place of a member in the order of its group. */
+/** Returns the zero-based index of a member in its group. */
 const placeOf = (member: string): number => Number(member.slice(1)) - 1;
 
-/** The delay that so large a part of all delays stays below. */
+/** Returns the quantile of a delay distribution: the delay below which the fraction `part` of all delays falls. */
 export function drawnDelay(delay: Distribution, part: number): number {
   if ('uniform' in delay) return delay.uniform[0] + part * (delay.uniform[1] - delay.uniform[0]);
   if ('measured' in delay) return delay.measured[Math.floor(part * delay.measured.length)] ?? 0;
@@ -141,7 +148,7 @@ export function drawnDelay(delay: Distribution, part: number): number {
   return median * Math.exp((Math.log(p99 / median) / normalQuantile(0.99)) * normalQuantile(part));
 }
 
-/** The inverse of the normal distribution, by Newton steps from a logistic guess: exact to some 1e-9. */
+/** The inverse of the standard normal CDF, computed by Newton steps from a logistic guess. Accurate to about 1e-9. */
 export function normalQuantile(part: number): number {
   const p = Math.min(Math.max(part, 1e-12), 1 - 1e-12);
   let z = Math.log(p / (1 - p)) / 1.702;
@@ -153,7 +160,7 @@ export function normalQuantile(part: number): number {
   return z;
 }
 
-/** The part of a normal distribution below z: a power series, and far from the middle a continued fraction. */
+/** The standard normal CDF, computed by a power series near the mean and by a continued fraction in the tails. */
 function normalBelow(z: number): number {
   const density = Math.exp((-z * z) / 2) / Math.sqrt(2 * Math.PI);
   if (Math.abs(z) < 3) {

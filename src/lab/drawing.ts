@@ -1,6 +1,6 @@
 /**
- * A drawing as values, written as SVG for pages, as SVG for a file of its own, or as PDF. Lengths are in points, from the upper left
- * corner. Pure.
+ * A drawing as plain data, which can be rendered as inline SVG, as a standalone SVG file or as PDF. Lengths are in
+ * points from the upper left corner. Pure.
  */
 
 export type Shape =
@@ -10,7 +10,7 @@ export type Shape =
   | { type: 'box'; at: Point; width: number; height: number; ink: Ink }
   | { type: 'text'; at: Point; text: string; anchor: 'start' | 'middle' | 'end'; ink?: Ink; isUpwards?: true };
 export type Point = readonly [x: number, y: number];
-/** `#rrggbb`, or what a page with a dark background draws in another colour. */
+/** A colour: `#rrggbb`, or 'text' or 'grid', which a page with a dark background draws differently. */
 export type Ink = 'text' | 'grid' | `#${string}`;
 
 export interface Drawing {
@@ -30,7 +30,10 @@ const told = (value: number): string => String(Math.round(value * 10) / 10);
 export const escape = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 
-/** `isAlone` is for a file of its own; in a page the style of the page decides about text and grid. */
+/**
+ * Renders a drawing as SVG. Set `isAlone` for a standalone file; otherwise the page's style sheet colours the text and
+ * the grid.
+ */
 export function svgOf({ width, height, label, shapes }: Drawing, { isAlone = false } = {}): string {
   const stroke = (ink: Ink): string => (ink === 'grid' && !isAlone ? 'class="grid"' : `stroke="${coloured(ink)}"`);
   const drawn = shapes.map((shape) => {
@@ -52,7 +55,7 @@ export function svgOf({ width, height, label, shapes }: Drawing, { isAlone = fal
     const x = told(at[0]);
     const y = told(at[1]);
     const place = isUpwards === true ? `transform="translate(${x} ${y}) rotate(-90)"` : `x="${x}" y="${y}"`;
-    // A page's style sets the colour of texts, which only a style of their own overrules.
+    // The page's style sheet sets the text colour, and only an inline style overrides it.
     const fill = ink === undefined ? (isAlone ? ` fill="${INKS.text}"` : '') : ` style="fill:${coloured(ink)}"`;
     return `<text ${place} text-anchor="${anchor}"${fill}>${escape(shape.text)}</text>`;
   });
@@ -64,7 +67,10 @@ export function svgOf({ width, height, label, shapes }: Drawing, { isAlone = fal
 
 const dashed = (dash: readonly number[]): string => (dash.length === 0 ? '' : ` stroke-dasharray="${dash.join(' ')}"`);
 
-/** One page as large as the drawing (PDF 1.4, ISO 32000). Its font, Helvetica, is in every reader. */
+/**
+ * Renders a drawing as a single PDF page of the same size (PDF 1.4, ISO 32000). It uses Helvetica, which every PDF
+ * reader has.
+ */
 export function pdfOf({ width, height, label, shapes }: Drawing): Uint8Array {
   const flip = ([x, y]: Point): string => `${told(x)} ${told(height - y)}`;
   const colour = (ink: Ink, operator: 'RG' | 'rg'): string => {
@@ -84,7 +90,7 @@ export function pdfOf({ width, height, label, shapes }: Drawing): Uint8Array {
     }
     if (shape.type === 'dot') {
       const [x, y] = shape.at;
-      // A line of no length with round ends.
+      // A dot is drawn as a zero-length line with round caps.
       return `${colour(shape.ink, 'RG')} ${2 * DOT} w 1 J ${dash()} ${flip([x, y])} m ${flip([x, y])} l S 0 J`;
     }
     if (shape.type === 'box') {
@@ -120,7 +126,7 @@ export function pdfOf({ width, height, label, shapes }: Drawing): Uint8Array {
   return Uint8Array.from(file, (character) => character.charCodeAt(0));
 }
 
-/** The font has the characters of Latin-1, and some others under numbers of their own. */
+/** Encodes text for the PDF font, which has the Latin-1 characters and a few others at special codes. */
 const latin = (text: string): string =>
   [...text].map((one) => OTHERS[one] ?? (one.charCodeAt(0) < 256 ? one : '?')).join('');
 const OTHERS: Readonly<Record<string, string>> = { '–': '\x96', '—': '\x97', '’': '\x92', '…': '\x85', '−': '-' };
@@ -137,7 +143,7 @@ const WIDTHS = [
 ];
 const ANY_WIDTH = 556;
 
-/** A browser may have another font, which is wider. */
+/** A margin on text widths, because a browser may substitute a wider font. */
 const SPARE = 1.12;
 
 /** The width of a text in points, or a little more. */

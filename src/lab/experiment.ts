@@ -1,42 +1,44 @@
-/** The data of an experiment: one world, the variants that are tried in it, and seeds. */
+/**
+ * The data of an experiment: one set of conditions (the world), the variants that are compared under it, and the seeds.
+ */
 import type { FaultKind } from './faults.ts';
 
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */
 export interface World {
   /**
-   * Consensus, log and store alone, whole nodes with their Pods, clusters of them that belong to one federation, or the scheduler
-   * alone with a workload.
+   * The simulated system: only consensus, log and store; whole nodes with their Pods; a federation of clusters; or only
+   * the scheduler with a workload.
    */
   tier: (typeof TIERS)[number];
-  /** The clusters of the tier of federations, each in a site of its own. */
+  /** The clusters of the 'federation' tier, each in its own site. */
   sites?: readonly SiteOf[];
   /**
-   * The Deployment of whole nodes. `cpu` is the request of each Pod in millicores, `quota` the most Pods in its namespace, and
-   * `rollouts` how often its template is changed.
+   * The Deployment that runs on whole nodes. `cpu` is each Pod's request in millicores, `quota` the maximum number of
+   * Pods in its namespace, and `rollouts` the number of times that its template is changed.
    */
   pods: { replicas: number; cpu: number; quota?: number; rollouts?: number };
-  /** Of the tier of the scheduler. */
+  /** The workload of the 'scheduler' tier. */
   workload?: WorkloadOf;
-  /** Voters, n1 to n9. */
+  /** The number of voters, which are named n1 to n9. */
   members: number;
   /** The member that leads when the load begins; absent: whichever was elected. */
   leader?: string;
   network: NetworkOf;
-  /** The duration of a sync. */
+  /** The duration of a disk sync. */
   disk: { syncMs: number };
   load: Load;
   faults: FaultPlan[];
   /** The time for the election of the first leader, the same for all variants. */
   warmupMs: number;
-  /** The time that is measured. */
+  /** The length of the measured period. */
   durationMs: number;
 }
 
 /** Delay and loss in one direction between two members, or two sites. */
 export interface NetworkOf {
-  /** The least delay; with `delay` its median. */
+  /** The minimum delay, or the median delay if `delay` is set. */
   delayMs: number;
-  /** At most this much is added, uniformly distributed. */
+  /** The maximum extra delay, which is uniformly distributed. */
   jitterMs: number;
   loss: number;
   delay?: Distribution;
@@ -44,7 +46,10 @@ export interface NetworkOf {
   links?: readonly LinkOf[];
 }
 
-/** Times in ms: between two; mean and standard deviation; median and 99th percentile of a long tail; measured, in ascending order. */
+/**
+ * A distribution of times in ms: uniform (minimum and maximum), normal (mean and standard deviation), long-tailed
+ * (median and 99th percentile), or measured values in ascending order.
+ */
 export type Distribution =
   | { uniform: readonly [number, number] }
   | { normal: readonly [number, number] }
@@ -57,33 +62,36 @@ export interface LinkOf extends Omit<NetworkOf, 'links'> {
 }
 
 export interface WorkloadOf {
-  /** Paths of the files; absent: Pods and nodes are drawn from the seed. */
+  /** The paths of the Pod and node files. If absent, Pods and nodes are generated from the seed. */
   pods?: string;
   nodes?: string;
-  /** `arrival`: Pods come and end at their times. `random`: in an order that the seed draws, without an end. */
+  /**
+   * `arrival`: Pods are created and deleted at their given times. `random`: Pods arrive in an order drawn from the seed
+   * and never finish.
+   */
   order: 'arrival' | 'random';
-  /** In random order: how much is asked for, as a part of what the cluster has. */
+  /** For `random` order: the total resources requested, as a fraction of the cluster's capacity. */
   ask: number;
 }
 
 export interface SiteOf {
   name: string;
-  /** Of its cluster. */
+  /** The number of nodes in the site's cluster. */
   nodes: number;
 }
 
 export interface Load {
   writesPerSecond: number;
   readsPerSecond: number;
-  /** `local` reads return the state of the asked node, which may be old. */
+  /** `local` reads return the state of the queried node, which may be stale. */
   reads: 'linearizable' | 'local';
   valueBytes: number;
   keys: number;
 }
 
-/** One entry of the time line: a fault at a given time, or one in each period at a time that the seed draws. */
+/** One entry of the fault timeline: a fault at a given time, or one fault per period at a time drawn from the seed. */
 export interface FaultPlan {
-  /** The fault; of several kinds the seed draws one. */
+  /** The kind of fault. If several are listed, one is drawn from the seed. */
   kinds: FaultKind[];
   /**
    * Names of members, or `leader`, `follower`, `any`, `all`. The seed draws the member for `any`; `leader` is the leader at the
@@ -93,9 +101,9 @@ export interface FaultPlan {
   atMs?: number;
   everyMs?: number;
   lastsMs: number;
-  /** Of `split`: members reach each other when they share a group. */
+  /** The groups of a `split` fault: members can reach each other if they share a group. */
   groups?: readonly (readonly string[])[];
-  /** Its meaning depends on the kind: ms, a chance, or parts per million. */
+  /** The strength of the fault. Depending on the kind, it is in ms, a probability, or parts per million. */
   amount: number;
 }
 
@@ -121,38 +129,41 @@ export const EXPERIMENT_FAULTS: readonly FaultKind[] = [
   'last-heartbeat',
 ];
 
-/** `kontiki` (its Raft alone), the path of a module, or a program with its arguments. */
+/**
+ * The consensus implementation under test: `kontiki` (only its Raft), the path of a module, or a program with its
+ * arguments.
+ */
 export type CoreChoice = string | { run: string[] };
 
-/** Settings, rules or a policy that are tried. */
+/** One configuration under test: settings, rules or a policy. */
 export interface Variant {
   name: string;
   /** Settings by name. */
   settings: Record<string, number | string>;
   /** The path of a module with rules; undefined: the rules of this release. */
   rules: string | undefined;
-  /** A protocol of one's own in the place of Kontiki's replicas; undefined: those. */
+  /** A custom protocol that replaces Kontiki's replicas; undefined uses Kontiki's replicas. */
   core?: CoreChoice | undefined;
   /** For whole nodes: the path of a module with a scheduling policy (actors/scheduler/policy.ts); undefined: the built-in rules. */
   policy?: string | undefined;
   /** For whole nodes: the path of a module with guards, actions or delays of controllers (actors/lifecycles.ts). */
   lifecycle?: string | undefined;
-  /** Planted mistakes (docs/developers/raft-traps.md). */
+  /** The planted bugs (docs/developers/raft-traps.md). */
   mutations: string[];
   /** The variant's value for each field of `vary`. */
   factors: Record<string, string>;
-  /** Its own world, where `vary` names fields of the world; absent: that of the experiment. */
+  /** The variant's own world, if `vary` names fields of the world; absent means the experiment's world. */
   world?: World;
 }
 
-/** The world in which a variant is played. */
+/** Returns the world in which a variant runs. */
 export const worldOf = ({ world }: Pick<Experiment, 'world'>, variant: Variant | undefined): World =>
   variant?.world ?? world;
 
 export interface Expectation {
   measure: string;
   of: Statistic;
-  /** The variant; undefined: every variant. */
+  /** The variant to which the expectation applies; undefined means every variant. */
   variant: string | undefined;
   below?: number;
   above?: number;
@@ -163,12 +174,17 @@ export interface Expectation {
 export const STATISTICS = ['mean', 'median', 'p90', 'p99', 'max', 'min'] as const;
 export type Statistic = (typeof STATISTICS)[number];
 
-/** Safety runs: every variant meets random faults of the simulator before anything is measured (docs/developers/simulator.md). */
+/**
+ * The settings of safety runs, in which every variant is exposed to the simulator's random faults before anything is
+ * measured (docs/developers/simulator.md).
+ */
 export interface Hunt {
   tier: (typeof HUNT_TIERS)[number];
   profile: (typeof PROFILES)[number];
   first: number;
-  /** Runs of each variant; undefined: some for variants with rules or planted mistakes of their own, none for others. */
+  /**
+   * The number of safety runs per variant. If undefined, only variants with their own rules or planted bugs get a few.
+   */
   count: number | undefined;
 }
 export const HUNT_TIERS = ['consensus', 'nodes'] as const;
@@ -197,8 +213,8 @@ export interface Run {
 }
 
 /**
- * Only runs that end as `measured` count. `unsafe`: the run showed what a correct group never shows. `stuck`: no progress
- * although no fault was left. `not-started`: the nodes never ran, which says nothing about the variant.
+ * How a run ended. Only `measured` runs count. `unsafe`: the run violated a safety property. `stuck`: there was no
+ * progress although all faults had ended. `not-started`: the nodes never ran, which says nothing about the variant.
  */
 export type Ending = 'measured' | 'unsafe' | 'stuck' | 'leaderless' | 'broken-rule' | 'hung' | 'not-started';
 
@@ -208,9 +224,9 @@ export interface Outcome {
   isHunt?: true;
   seed: number;
   ending: Ending;
-  /** The reasons when the run does not count. */
+  /** The reasons why the run does not count, if it does not. */
   why: string[];
-  /** By name of the measure. */
+  /** The measured values, keyed by the name of the measure. */
   values: Record<string, number>;
   /** All values of measures that have several per run. */
   samples: Record<string, number[]>;
@@ -221,11 +237,11 @@ export interface Outcome {
   virtualMs: number;
   /** A hash of faults, load and delays, equal for all variants of a seed. */
   worldHash: string;
-  /** A hash of all events, equal when the run is played again. */
+  /** A hash of all events, which is the same when the run is repeated. */
   traceHash: string;
 }
 
-/** Plays runs: in the simulator or on real processes. */
+/** Executes runs, in the simulator or on real processes. */
 export interface Target {
   play(run: Run): Promise<Outcome>;
 }

@@ -1,10 +1,11 @@
 /**
- * The name of every fault, with one meaning: the simulator, experiments and real processes under an experiment use the same names.
- * Each of them has a list of the faults that it can cause: EXPERIMENT_FAULTS (experiment.ts), drawnKinds (sim/consensus/knobs.ts),
- * NODE_FAULTS (sim/lab/nodes-run.ts) and LOCAL_FAULTS (cli/lab/local-cluster.ts).
+ * The names and meanings of all injected faults, shared by the simulator, experiments and real processes under an
+ * experiment. Each of these has its own list of the faults that it can inject: `EXPERIMENT_FAULTS` (experiment.ts),
+ * `consensusFaultKinds` (sim/consensus/knobs.ts), `NODE_FAULTS` (sim/lab/nodes-run.ts) and `LOCAL_FAULTS`
+ * (cli/lab/local-cluster.ts).
  */
 export const FAULTS = {
-  // Processes.
+  // Process faults.
   kill: 'the process dies at once; its links close',
   stop: 'the process is told to end, as by SIGTERM: a leader hands over first',
   'crash-in-call': 'the process dies in the middle of a call to its disk',
@@ -14,12 +15,12 @@ export const FAULTS = {
     'the process has other work before every turn: timers, messages and answers of the disk come late, and in order',
   'old-program': 'the node runs the release before this one for a while',
 
-  // Power.
+  // Power failures.
   power: 'the power goes: what was not synced is lost, and nobody is told',
   'power-all': 'the power goes on all machines at once',
   'late-power': 'the disk is slow, and then the power goes: a promise that was made before its sync is lost',
 
-  // Links between nodes.
+  // Faults of the links between nodes.
   isolate: 'nothing comes to it or from it',
   deaf: 'nothing comes to it; what it sends arrives',
   mute: 'nothing comes from it; what is sent to it arrives',
@@ -36,21 +37,21 @@ export const FAULTS = {
   'no-snapshots': 'no snapshot reaches the node, while small messages pass',
   'cut-client': 'some clients cannot reach a node',
 
-  // Connections that stay open.
+  // Faults of connections that stay open.
   'half-open': 'one side has lost the connection, and the other is not told',
   'refused-connects': 'the node refuses new connections',
   unread: 'the process does not read what some or all others send',
   'corrupt-bytes': 'bytes change on their way',
   'no-frame': 'a peer sends bytes that are no frame',
 
-  // Clocks.
+  // Clock faults.
   'clock-jump': 'the wall clock jumps by `by`',
   drift: 'the clock runs too fast or too slow',
   freeze: 'the clock stands still, and the process goes on',
   'freeze-alone':
     'the node is isolated and its clock stands still: a leader does not learn that it was replaced, and clients still reach it',
 
-  // Disks.
+  // Disk faults.
   'slow-disk': 'each sync takes `by` longer',
   'hung-disk': 'the disk does not answer',
   'full-disk': 'the disk takes nothing',
@@ -63,12 +64,12 @@ export const FAULTS = {
   'bit-flip': 'the power goes, and a bit on the disk has changed',
   misdirected: 'the power goes, and a block of the disk holds what belongs elsewhere',
 
-  // Memory.
+  // Memory corruption.
   'rot-memory': 'a byte of the state changes after it was counted into the checksum',
   'wrong-value':
     'a byte of the state changes before it is counted into the checksum: only a comparison with another state shows it',
 
-  // Members.
+  // Membership and leadership changes.
   transfer: 'leadership is handed over',
   join: 'a new node joins',
   promote: 'a learner becomes a voter',
@@ -83,7 +84,7 @@ export const FAULTS = {
 } as const;
 export type FaultKind = keyof typeof FAULTS;
 
-/** Names in cases that earlier releases have recorded. */
+/** Maps the fault names in cases recorded by earlier releases to the current names. */
 const FORMER_NAMES: Readonly<Record<string, FaultKind>> = {
   'cut-pair': 'cut',
   'wall-jump': 'clock-jump',

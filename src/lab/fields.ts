@@ -1,13 +1,13 @@
 /**
- * Reads YAML and reports all mistakes at once, each with line, column and field. A wrong value is replaced by its fallback, so
- * that reading can continue.
+ * Reads YAML and reports all errors at once, each with its line, column and field. An invalid value is replaced by its
+ * fallback, so that reading can continue.
  */
 import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, type YAMLMap } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
 import { ambiguityOf, readingsOf } from '#src/base/text.ts';
 import { parseOneDocument } from '#src/base/yaml-document.ts';
 
-/** A larger file is refused. */
+/** The maximum size of a file. */
 const BYTES_MAX = 1024 * 1024;
 const MISTAKES_TOLD = 20;
 
@@ -18,7 +18,7 @@ export class Source {
   readonly #lines: LineCounter;
   readonly #mistakes: string[] = [];
 
-  /** Faults: LAB_FILE when the text is no YAML or too long. */
+  /** Faults: LAB_FILE if the text is not valid YAML or is too long. */
   constructor(path: string, text: string) {
     this.path = path;
     this.text = text;
@@ -39,7 +39,7 @@ export class Source {
     const { line, col } = this.#lines.linePos(offset);
     const place = `${this.path}:${line}:${col}`;
     const told = field === '' ? `${place}: ${message}` : `${place}: ${field}: ${message}`;
-    // A field may be read twice.
+    // A field may be read twice, so skip duplicate errors.
     if (!this.#mistakes.includes(told)) this.#mistakes.push(told);
   }
 
@@ -47,7 +47,7 @@ export class Source {
     return this.#lines.linePos(offset).line;
   }
 
-  /** Faults: LAB_FILE with every mistake so far. */
+  /** Throws all errors collected so far, if there are any. Faults: LAB_FILE. */
   end(): void {
     if (this.#mistakes.length === 0) return;
     const more = this.#mistakes.length - MISTAKES_TOLD;
@@ -86,7 +86,7 @@ export class Field {
     return this.node !== null && this.node !== undefined && !(isScalar(this.node) && this.node.value === null);
   }
 
-  /** The same map with another field under this name. */
+  /** Returns a copy of this map in which `name` is replaced by `field`. */
   with(name: string, field: Field): Field {
     return new Field(this.source, this.name, this.node, this.#nameOffset, new Map([...this.#replaced, [name, field]]));
   }
@@ -103,7 +103,7 @@ export class Field {
     this.source.fail(this.#offset, this.name, message);
   }
 
-  /** Reports the field itself as a mistake, whatever its value is. */
+  /** Reports an error at the field's name, whatever its value is. */
   refuse(message: string): void {
     this.source.fail(this.#nameOffset, this.name, message);
   }
@@ -126,7 +126,7 @@ export class Field {
     return typeof value === 'string' ? `'${value}'` : JSON.stringify(value);
   }
 
-  /** The fields of a map by name. An unknown field is a mistake. */
+  /** Returns the fields of a map by name, and reports unknown fields as errors. */
   fields<K extends string>(known: readonly K[]): Record<K, Field> {
     const found = this.entries();
     for (const [name, field] of found)
@@ -196,7 +196,7 @@ export class Field {
     const value: unknown = isScalar(this.node) ? this.node.value : undefined;
     const found = /^(\d+(?:\.\d+)?) ?(us|ms|s|m|h)$/.exec(String(value));
     const [, written = '', unit = ''] = found ?? [];
-    // Seconds are often written to the millisecond: 1.500s.
+    // Check only us and ms for an ambiguous separator, because seconds are often written with three decimals: 1.500s.
     if (['us', 'ms'].includes(unit) && readingsOf(written) !== undefined) {
       this.fail(`is ${ambiguityOf(written, unit)}`);
       return fallbackMs;

@@ -1,6 +1,6 @@
 /**
- * Joins the results of two plays of one experiment, for example before and after a change of the program. They become variants of
- * one result, in pairs of equal seeds.
+ * Merges the results of separate executions of one experiment, for example before and after a code change. They become
+ * variants of a single result, paired by seed.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Variant } from './experiment.ts';
@@ -29,7 +29,7 @@ export function merged(given: readonly { name: string; results: Results }[]): Re
       return variant === undefined ? [] : [{ ...variant, name: named(name, variant.name), factors: {} }];
     }),
   ).flat();
-  // Each has an origin of its own.
+  // Drop `origin`, because each input has its own.
   const { origin: _origin, planned: _planned, ...common } = first.results;
   return {
     ...common,
@@ -47,6 +47,6 @@ export function merged(given: readonly { name: string; results: Results }[]): Re
   };
 }
 
-/** Files in two folders may have the same name. */
+/** Appends a number to duplicate names, because files in different folders may have the same name. */
 const ownName = (name: string, at: number, all: readonly { name: string }[]): string =>
   all.filter((one) => one.name === name).length > 1 ? `${name} (${at + 1})` : name;

@@ -22,7 +22,10 @@ const CAPTION_ROW = 16;
 const SAMPLE = 42;
 /** Colours that colour-blind users can distinguish (Okabe and Ito); the dashes of the lines differ, too. */
 const COLOURS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7', '#e69f00', '#56b4e9', '#808080'] as const;
-/** One more than there are colours, so that 56 lines differ, and any eight in a row differ in black and white. */
+/**
+ * The dash patterns. There is one more than there are colours, so that 56 lines are distinct and any eight consecutive
+ * lines differ in black and white.
+ */
 const DASHES = [[], [8, 4], [2, 3], [10, 3, 2, 3], [4, 7], [16, 4], [8, 3, 2, 3, 2, 3], [2, 8]] as const;
 const POINTS_MAX = 400;
 const TICKS = 5;
@@ -30,7 +33,7 @@ const TICKS = 5;
 export const colourOf = (at: number): Ink => COLOURS[at % COLOURS.length] ?? '#808080';
 export const dashOf = (at: number): readonly number[] => DASHES[at % DASHES.length] ?? [];
 
-/** A cumulative distribution: for each value the part of all values that are at most as large. */
+/** Builds a cumulative distribution: for each value, the fraction of all values that are less than or equal to it. */
 export function distribution(name: string, values: readonly number[]): Series {
   const sorted = ascending(values);
   const count = Math.min(POINTS_MAX, sorted.length);
@@ -96,13 +99,13 @@ export function lines(
   };
 }
 
-/** A line across the plot at a value of the horizontal axis. */
+/** Draws a vertical grid line, with its label, at a value of the horizontal axis. */
 const upright = (x: number, text: string, bottom = HEIGHT - BOTTOM): Shape[] => [
   { type: 'line', from: [x, TOP], to: [x, bottom], ink: 'grid' },
   { type: 'text', at: [x, bottom + 16], text, anchor: 'middle' },
 ];
 
-/** A line with a short one across each end. */
+/** Draws an error bar: a line with a short cap at each end. */
 function barOf([x1, y1]: Point, [x2, y2]: Point, ink: Ink): Shape[] {
   const [dx, dy] = x1 === x2 ? [4, 0] : [0, 4];
   const line = (from: Point, to: Point): Shape => ({ type: 'line', from, to, ink, width: 1.5 });
@@ -129,7 +132,7 @@ function legendOf(names: readonly string[]): { height: number; shapes: Shape[] }
   return { height: y + 8 - HEIGHT, shapes };
 }
 
-/** The mean of each variant with its interval, one below the other. */
+/** Plots the mean of each variant with its interval, one row per variant. */
 export function means(rows: readonly { name: string; interval: Interval }[], x: string): Drawing | undefined {
   const ends = rows.flatMap(({ interval: { mean, low, high } }) => [mean, low, high]).filter(Number.isFinite);
   if (ends.length === 0) return undefined;
@@ -154,7 +157,7 @@ export function means(rows: readonly { name: string; interval: Interval }[], x: 
   return { width: WIDTH, height: bottom + 40, label: x, shapes };
 }
 
-/** The drawing with a caption below it, for a file that is seen without its report. */
+/** Adds a caption below a drawing, for a file that is viewed without its report. */
 export function captioned(drawing: Drawing, caption: string): Drawing {
   const rows: string[] = [];
   for (const word of caption.split(' ')) {
@@ -189,7 +192,7 @@ function ticksOf(low: number, high: number, isLog: boolean): number[] {
   const power = 10 ** Math.floor(Math.log10(rough || 1));
   const step = power * ([1, 2, 5, 10].find((times) => times * power >= rough) ?? 10);
   const first = Math.ceil(low / step);
-  // A sum of steps would end in digits like 0.30000000000000004.
+  // Multiply and round, because summing steps would give values like 0.30000000000000004.
   return Array.from({ length: Math.floor(high / step) - first + 1 }, (_, i) =>
     Number(((first + i) * step).toPrecision(12)),
   );
@@ -203,7 +206,7 @@ export interface Grid {
   unit: string;
 }
 
-/** A grid with a number in each field; larger values are darker. */
+/** Draws a grid with a number in each cell; larger values are darker. */
 export function heatMap({ across, down, cells, unit }: Grid): Drawing {
   const known = cells.flat().filter((value) => value !== undefined);
   const low = least(known);
@@ -245,7 +248,7 @@ export function heatMap({ across, down, cells, unit }: Grid): Drawing {
   return { width: WIDTH, height: bottom + 24, label, shapes: [...parts, ...heads, ...sides, caption] };
 }
 
-/** From a light to a dark blue. */
+/** Returns a colour between light blue (0) and dark blue (1). */
 function shade(part: number): Ink {
   const [light, dark] = [
     [230, 241, 250],

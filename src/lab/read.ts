@@ -33,7 +33,7 @@ const SEEDS_MAX = 1_000_000;
 const VARIANTS_MAX = 400;
 const TODAY = 'today';
 
-/** The fields that describe the world. Each can vary, and so can their parts: `network.delay`. */
+/** The fields that describe the world. Each can be varied, and so can their subfields, such as `network.delay`. */
 const WORLD_FIELDS = [
   'members',
   'leader',
@@ -48,10 +48,10 @@ const WORLD_FIELDS = [
   'duration',
 ] as const;
 type WorldFields = Record<(typeof WORLD_FIELDS)[number], Field>;
-/** Fields with parts. */
+/** The world fields that have subfields. */
 const PARTED = ['pods', 'workload', 'network', 'disk', 'load'];
 
-/** Faults: LAB_FILE with all mistakes, each with its line. */
+/** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
 export function readExperiment(path: string, text: string, subject: Subject): Experiment {
   const source = new Source(path, text);
   const { root } = source;
@@ -126,7 +126,7 @@ function worldFrom(
   return world;
 }
 
-/** The same fields with another value for one of them, or for a part of it: `network.delay`. */
+/** Returns the fields with a new value for one field, or for a subfield such as `network.delay`. */
 function replaced(fields: WorldFields, path: string, value: Field): WorldFields {
   const [name, part] = path.split('.') as [keyof WorldFields, string | undefined];
   return { ...fields, [name]: part === undefined ? value : fields[name].with(part, value) };
@@ -171,7 +171,7 @@ function podsOf(field: Field, tier: World['tier']): World['pods'] {
   };
 }
 
-/** Long enough for the first election of the slowest variant. */
+/** Returns a warm-up time that is long enough for the first election of the slowest variant. */
 function warmupFor(variants: readonly Variant[]): number {
   return Math.max(1000, ...variants.map(({ settings }) => 6 * Number(settings['electionMs'] ?? 0)));
 }
@@ -226,7 +226,10 @@ function conditionsOf(
 
 const medianOf = (delay: Distribution): number => drawnDelay(delay, 0.5);
 
-/** `{ uniform: [1ms, 5ms] }`, `{ normal: [5ms, 1ms] }`, `{ longTailed: [5ms, 80ms] }` or `{ file: delays.csv }`. */
+/**
+ * Reads a delay distribution: `{ uniform: [1ms, 5ms] }`, `{ normal: [5ms, 1ms] }`, `{ longTailed: [5ms, 80ms] }` or `{
+ * file: delays.csv }`.
+ */
 function distributionOf(field: Field, subject: Subject): Distribution {
   const given = field.fields(['uniform', 'normal', 'longTailed', 'file']);
   const named = Object.entries(given).filter(([, one]) => one.isGiven);
@@ -243,10 +246,10 @@ function distributionOf(field: Field, subject: Subject): Distribution {
   return kind === 'normal' ? { normal: [first, second] } : { uniform: [first, second] };
 }
 
-/** More values are thinned out to this many quantiles. */
+/** The maximum number of measured delays. Longer lists are reduced to this many quantiles. */
 const MEASURED_MAX = 2000;
 
-/** A number of milliseconds on each line. */
+/** Reads a file of measured delays, with one number of milliseconds on each line. */
 function measuredIn(field: Field, subject: Subject): number[] {
   const path = locatedFile(field, subject);
   if (path === undefined || subject.read === undefined) return [1];
@@ -313,7 +316,10 @@ function faultOf(field: Field, own: readonly string[], tier: World['tier']): Fau
   };
 }
 
-/** `[n1 n2, n2 n3]`: members reach each other when they share a group; one that is in none is alone. */
+/**
+ * Reads groups such as `[n1 n2, n2 n3]`. Members can reach each other if they share a group; a member in no group is
+ * isolated.
+ */
 function groupsOf(field: Field, names: readonly string[]): string[][] {
   const groups = field
     .items()
@@ -372,7 +378,7 @@ function expectationOf(field: Field, variants: readonly Variant[]): Expectation 
 
 // ── what is tried ───────────────────────────────────────────────────────────────────────────────
 
-/** A variant, with the fields of the world that are its own. */
+/** A variant together with the world fields that it overrides. */
 type Draft = Variant & { varied: (readonly [path: string, value: Field])[] };
 
 /** The variants: listed one by one, or every combination of the values in `vary`. Settings at the top apply to all of them. */
@@ -414,7 +420,7 @@ function variantsOf(
   return all;
 }
 
-/** The name of a single variant. */
+/** Returns the default name for an experiment's only variant. */
 const plainName = ({ settings, rules, core, policy, lifecycle }: Variant): string =>
   (rules ?? core ?? policy ?? lifecycle) === undefined && Object.keys(settings).length === 0 ? TODAY : 'as written';
 
@@ -436,7 +442,7 @@ function varied(one: Draft, axis: string, given: { short: string | undefined; va
   return { ...one, name, factors, settings: { ...one.settings, [axis]: settingOf(value, axis, subject) } };
 }
 
-/** `./rules/gpu.ts#bestFit` is called bestFit. */
+/** Derives a short name from a module path: `./rules/gpu.ts#bestFit` gives bestFit. */
 const moduleName = (path: string): string =>
   /\.[mc]?[jt]s#(\w+)$/.exec(path)?.[1] ?? nameOf(path).replace(/\.[mc]?[jt]s$/, '');
 
@@ -475,7 +481,7 @@ function variantOf(
   };
 }
 
-/** The path of a module; `#name` behind it chooses one of its exports. */
+/** Reads the path of a module. A `#name` suffix selects one of its exports. */
 function rulesOf(field: Field, subject: Subject): string | undefined {
   const text = field.text(TODAY);
   if (text === TODAY) return undefined;
@@ -486,7 +492,10 @@ function rulesOf(field: Field, subject: Subject): string | undefined {
   return found === undefined || name === undefined ? found : `${found}#${name}`;
 }
 
-/** The path of a module, `kontiki`, or a program: `{ run: [python3, my_raft.py] }`. */
+/**
+ * Reads the consensus implementation: the path of a module, `kontiki`, or a program such as `{ run: [python3,
+ * my_raft.py] }`.
+ */
 function coreOf(field: Field, subject: Subject): CoreChoice | undefined {
   if (!field.isMap) return field.text(TODAY) === OWN_CORE ? OWN_CORE : rulesOf(field, subject);
   const { run } = field.fields(['run']);
@@ -519,8 +528,8 @@ const NAME = /^[a-z][a-z0-9]{0,20}$/;
 const DEFAULT: readonly SiteOf[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
 
 /**
- * Reads the sites of an experiment with a federation: the names of the clusters, with their nodes.
- * `{ amsterdam: 3, berlin: 1 }`: nodes by site.
+ * Reads the sites of a federation experiment: each cluster's name and number of nodes, as in `{ amsterdam: 3, berlin: 1
+ * }`.
  */
 function readSites(field: Field): readonly SiteOf[] {
   if (!field.isGiven) return DEFAULT;

@@ -6,7 +6,7 @@ import { differenceRows, expectedText, isAsExpected, leaderRows, originLines, ro
 import { verdictOn, intervalOf, measuresOf, outcomesOf, summaryOf, valuesOf, type Results } from './results.ts';
 import type { Variant } from './experiment.ts';
 
-/** `again` is the command that plays the experiment again; `source` is the text of its file. */
+/** Renders the HTML report. `again` is the command that repeats the experiment; `source` is the text of its file. */
 export function reportOf(results: Results, { again, source }: { again: string; source: string }): string {
   const { experiment, outcomes, version, tookMs } = results;
   const { first, count } = experiment.seeds;
@@ -51,7 +51,7 @@ pre{background:var(--box);padding:.7rem;overflow-x:auto;white-space:pre-wrap}.qu
 const figure = ({ title, text, drawing }: Figure): string =>
   `<h2>${escape(title)}</h2><p>${escape(text)}</p>${svgOf(drawing)}`;
 
-/** For each variant how often each member came to lead, and who led first. */
+/** Renders a table of how often each member became leader, and which member led first, for each variant. */
 function leadersTable(results: Results): string {
   const rows = leaderRows(results);
   return rows.length < 2 ? '' : `<h2>Who led</h2>${table(rows)}`;
@@ -63,7 +63,7 @@ function table([head = [], ...rows]: string[][]): string {
 }
 
 interface Figure {
-  /** Also the name of its file. */
+  /** The name of the figure, which is also its file name. */
   name: string;
   title: string;
   text: string;
@@ -116,7 +116,10 @@ export function figuresOf(results: Results): Figure[] {
   );
 }
 
-/** The figures as files for a paper: each names its experiment and says what it shows. Pure. */
+/**
+ * Returns the figures as standalone files for a paper, each with a caption that names the experiment and the content.
+ * Pure.
+ */
 export function figureFilesOf(results: Results): Pick<Figure, 'name' | 'drawing'>[] {
   const { name: experiment, seeds } = results.experiment;
   const source = `Experiment ${experiment}, ${seeds.count} ${seeds.count === 1 ? 'seed' : 'seeds'}.`;
@@ -133,7 +136,10 @@ function numberIn(text: string): number | undefined {
   return Number(found[1]) * ({ us: 0.001, s: 1000, m: 60_000, h: 3_600_000 }[found[2] ?? ''] ?? 1);
 }
 
-/** A field that varies in at least three numbers is the horizontal axis; each combination of the others is a line. */
+/**
+ * Plots curves. A field that varies over at least three numbers is the horizontal axis, and each combination of the
+ * other fields is a line.
+ */
 function curvesOf(results: Results, measure: string, y: string): Drawing | undefined {
   const { variants } = results.experiment;
   const axes = Object.keys(variants[0]?.factors ?? {});
@@ -193,7 +199,7 @@ function gridOf(results: Results, measure: string): Drawing | undefined {
   });
 }
 
-/** For each moment the part of the runs without a leader, or with missing Pods. */
+/** Plots, over time, the fraction of runs that had no leader or were missing Pods. */
 function timeLine(
   results: Results,
   names: readonly string[],
@@ -203,7 +209,7 @@ function timeLine(
     const outcomes = outcomesOf(results, name);
     const counts = new Float64Array(SLOTS);
     for (const { gaps = [] } of outcomes) {
-      // A run counts once per slot, also with two gaps in it.
+      // A run counts once per time slot, even if it has two gaps in that slot.
       const slots = new Set<number>();
       for (const [fromMs, toMs] of gaps)
         for (

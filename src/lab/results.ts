@@ -12,11 +12,11 @@ export interface Results {
   cases: Record<string, ShrunkCase>;
   /** The number of runs that were planned, when the experiment was ended early. */
   planned?: number;
-  /** Absent in results of earlier releases. */
+  /** The information needed to reproduce the results; absent in results from earlier releases. */
   origin?: Origin;
 }
 
-/** What others need to reproduce the run. */
+/** The information that others need to reproduce an experiment. */
 export interface Origin {
   /** The commit of the program; undefined if unknown. */
   commit?: string | undefined;
@@ -34,7 +34,7 @@ export interface ShrunkCase {
   message: string;
   /** The events of the case, in order. */
   story: string[];
-  /** The case itself, which can be played again. */
+  /** The failing run itself, which can be replayed. */
   run: unknown;
 }
 
@@ -53,7 +53,10 @@ export interface Summary {
 export const outcomesOf = ({ outcomes }: Pick<Results, 'outcomes'>, variant: string): Outcome[] =>
   outcomes.filter((one) => one.variant === variant && one.isHunt !== true);
 
-/** Why a variant does not count; undefined when it does. One run without a leader is a result; many of them exclude the variant. */
+/**
+ * Returns the outcome that disqualifies a variant, or undefined if there is none. One leaderless run is a valid result;
+ * several disqualify the variant.
+ */
 export function verdictOn(results: Pick<Results, 'outcomes'>, variant: string): Outcome | undefined {
   const outcomes = results.outcomes.filter((one) => one.variant === variant);
   const failed = (ending: Ending): Outcome | undefined => outcomes.find((one) => one.ending === ending);
@@ -75,7 +78,7 @@ export function valuesOf(outcomes: readonly Outcome[], measure: string): number[
   });
 }
 
-/** One value per run: the mean of a measure that has several. */
+/** Returns a run's value for a measure, or the mean if the measure has several values per run. */
 export function valueOf({ samples, values }: Outcome, measure: string): number | undefined {
   const many = samples[measure];
   if (many === undefined) return values[measure];
@@ -101,7 +104,10 @@ export function summaryOf(outcomes: readonly Outcome[], measure: string): Summar
 export const intervalOf = (outcomes: readonly Outcome[], measure: string): Interval =>
   grouped95(outcomes.map((one) => valuesOf([one], measure)));
 
-/** The requested measures; without a request all that any run has, except those that are always zero. */
+/**
+ * Returns the measures that the experiment lists. If it lists none, returns every measure of any run, except those that
+ * are always zero.
+ */
 export function measuresOf({ experiment, outcomes }: Pick<Results, 'experiment' | 'outcomes'>): string[] {
   if (experiment.measures.length > 0) return experiment.measures;
   const measured = outcomes.filter(({ isHunt }) => isHunt !== true);
@@ -109,7 +115,10 @@ export function measuresOf({ experiment, outcomes }: Pick<Results, 'experiment' 
   return [...found].filter((measure) => valuesOf(measured, measure).some((value) => value !== 0));
 }
 
-/** The differences of two variants, second minus first, seed by seed. Both runs of a seed met the same world. */
+/**
+ * Returns the interval of the seed-by-seed differences between two variants, second minus first. Both runs of a seed
+ * had the same conditions.
+ */
 export function pairedDifference(
   results: Pick<Results, 'outcomes'>,
   { first, second, measure }: { first: string; second: string; measure: string },
@@ -129,7 +138,10 @@ const EQUAL_MIN = 6;
 /** Returns true if the interval is meaningful: one run, or a few equal ones, do not show how much others would differ. */
 export const isTelling = ({ low, high, count }: Interval): boolean => count >= (low === high ? EQUAL_MIN : 2);
 
-/** Returns true if the interval distinguishes two variants: the second has `less` or `more` than the first. */
+/**
+ * Returns whether the second variant has `less` or `more` than the first; undefined if the interval does not
+ * distinguish them.
+ */
 export function verdictOf(difference: Interval): 'less' | 'more' | undefined {
   if (!isTelling(difference)) return undefined;
   return difference.high < 0 ? 'less' : difference.low > 0 ? 'more' : undefined;
@@ -170,7 +182,7 @@ function judgeOne(results: Results, variant: string, expectation: Expectation): 
 
 const nameOf = (of: Statistic, measure: string): string => `${of} ${measure}`;
 
-/** Formats a number with its significant digits. */
+/** Formats a number with about three significant digits. */
 export function tell(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? '–' : value > 0 ? '∞' : '-∞';
   const size = Math.abs(value);

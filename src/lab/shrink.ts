@@ -1,6 +1,7 @@
 /**
- * The smallest run that still ends in the same way: fewer faults, a shorter time, fewer requests, fewer members, a calmer
- * network. Any target can play it. Safety runs are shrunk by sim/consensus/run.ts.
+ * Shrinks a failing run to the smallest run that still ends in the same way: fewer faults, a shorter time, fewer
+ * requests, fewer members, a more reliable network. This works with any target. Safety runs are shrunk by
+ * sim/consensus/run.ts.
  */
 import { smallest } from '#src/lab/sim/engine.ts';
 import { faultsOf } from './chance.ts';
@@ -9,7 +10,7 @@ import type { ShrunkCase } from './results.ts';
 
 const RUNS_MAX = 60;
 
-/** Undefined when the run does not end in the same way again. */
+/** Returns the smallest failing case, or undefined if the failure cannot be reproduced. */
 export async function shrinkRun(
   run: Run,
   play: (run: Run) => Promise<Outcome>,

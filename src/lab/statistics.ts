@@ -29,7 +29,7 @@ export function statisticOf(values: readonly number[], of: Statistic): number {
   return of === 'mean' ? mean(values) : quantile(ascending(values), PARTS[of]);
 }
 
-/** The interval of the mean, by Student's t. A single value gives no interval. */
+/** Returns the 95 % confidence interval of the mean, by Student's t. A single value gives an unbounded interval. */
 export function interval95(values: readonly number[]): Interval {
   const count = values.length;
   const middle = mean(values);
@@ -40,8 +40,9 @@ export function interval95(values: readonly number[]): Interval {
 }
 
 /**
- * The interval of the mean of all values that come in groups, as the values of one run do. Its width follows from the differences
- * between groups, so a hundred values of one run count no more than one run (a ratio's variance, by linearization).
+ * Returns the 95 % confidence interval of the mean of values that come in groups, such as the values of one run. Its
+ * width depends on the differences between groups, so a hundred values from one run count no more than one run (the
+ * variance of a ratio, by linearization).
  */
 export function grouped95(groups: readonly (readonly number[])[]): Interval {
   const filled = groups.filter(({ length }) => length > 0);

@@ -42,7 +42,7 @@ export function rowsOf(results: Results): string[][] {
 const spanOf = (interval: Interval): string =>
   isTelling(interval) ? `${tell(interval.low)} to ${tell(interval.high)}` : '–';
 
-/** The difference between each variant and the first, in pairs of equal seeds. */
+/** Returns table rows with the difference between each variant and the first, paired by seed. */
 export function differenceRows(results: Results): string[][] {
   const [first, ...others] = results.experiment.variants.filter(({ name }) => verdictOn(results, name) === undefined);
   const rows = [['VARIANT', 'MEASURE', `AGAINST ${first?.name ?? ''}`, '95 % INTERVAL', 'PAIRS', '']];
@@ -63,7 +63,7 @@ export function differenceRows(results: Results): string[][] {
   return rows;
 }
 
-/** The lines below the tables. */
+/** Returns the verdict lines that are printed below the tables. */
 export function verdictLines(results: Results): string[] {
   const lines = results.experiment.variants.flatMap(({ name }) => {
     const fault = verdictOn(results, name);
@@ -82,7 +82,7 @@ export function verdictLines(results: Results): string[] {
   ];
 }
 
-/** Why a variant does not count, and how to replay the failure. */
+/** Explains why a variant is disqualified, and how to replay the failure. */
 function faultLines({ cases, experiment }: Results, { variant, ending, seed, why, isHunt }: Outcome): string[] {
   const shrunk = cases[variant];
   const hunted = `again: lab run FILE, with 'first: ${seed}' and 'seeds: 1' under 'safety'`;
@@ -96,7 +96,7 @@ function faultLines({ cases, experiment }: Results, { variant, ending, seed, why
   ];
 }
 
-/** Results that were measured separately may have no common seeds. */
+/** Returns true if the variants share no seeds, as can happen with results that were measured separately. */
 export function isUnpaired(results: Results): boolean {
   const [first, ...others] = results.experiment.variants.filter(({ name }) => verdictOn(results, name) === undefined);
   if (first === undefined || others.length === 0) return false;
@@ -104,7 +104,7 @@ export function isUnpaired(results: Results): boolean {
   return !others.some(({ name }) => outcomesOf(results, name).some(({ seed }) => seeds.has(seed)));
 }
 
-/** Faults that are planned after the end of the run. */
+/** Lists the faults that are planned for after the end of the run. */
 function lateFaults({ experiment }: Results): string[] {
   const worlds = new Set(experiment.variants.map((variant) => worldOf(experiment, variant)));
   return [...new Set([...worlds].flatMap(lateIn))];
@@ -143,7 +143,9 @@ function notesOn(results: Results, name: string): string[] {
   ];
 }
 
-/** Leaders: how many runs began with each member as leader, and how often each came to lead. */
+/**
+ * Returns table rows that show how many runs began with each member as leader, and how often each member became leader.
+ */
 export function leaderRows({ experiment, outcomes }: Results): string[][] {
   const members = [...new Set(outcomes.flatMap(({ leaders = [] }) => leaders.map(([member]) => member)))].sort();
   const rows = [['VARIANT', '', ...members]];
@@ -152,7 +154,7 @@ export function leaderRows({ experiment, outcomes }: Results): string[][] {
     const runs = outcomesOf({ outcomes }, name).flatMap(({ leaders = [] }) => (leaders.length === 0 ? [] : [leaders]));
     const count = (of: (leaders: [string, number][]) => readonly string[]): string[] =>
       members.map((member) => String(runs.flatMap(of).filter((one) => one === member).length));
-    // The last to lead before the load began leads then.
+    // The initial leader is the last member that became leader before the load began.
     const first = count((leaders) => [(leaders.findLast(([, fromMs]) => fromMs <= 0) ?? leaders[0])?.[0] ?? '']);
     const later = count((leaders) => leaders.filter(([, fromMs]) => fromMs > 0).map(([member]) => member));
     rows.push([name, 'led at first', ...first], [name, 'took over', ...later]);
@@ -160,7 +162,7 @@ export function leaderRows({ experiment, outcomes }: Results): string[][] {
   return rows;
 }
 
-/** Where the figures come from. */
+/** Describes where the results come from: the version, machine and files. */
 export function originLines({ origin, version }: Results): string[] {
   if (origin === undefined) return [];
   const { commit, machine, hashes, target } = origin;
@@ -172,7 +174,7 @@ export function originLines({ origin, version }: Results): string[] {
   ];
 }
 
-/** One row for each value: what a histogram or a test of one's own needs. */
+/** Formats a CSV with one row for each value, for a histogram or a custom statistical test. */
 export function samplesOf({ experiment, outcomes }: Results): string {
   const factors = [...new Set(experiment.variants.flatMap((variant) => Object.keys(variant.factors)))];
   const rows = [['variant', ...factors, 'seed', 'measure', 'unit', 'value']];
@@ -190,7 +192,7 @@ export function samplesOf({ experiment, outcomes }: Results): string {
   return linesOf(rows);
 }
 
-/** The text above the results; undefined: nothing was expected, and nothing went wrong. */
+/** Returns the headline above the results; undefined if there were no expectations and nothing went wrong. */
 export function expectedText(results: Results): string | undefined {
   if (!isAsExpected(results)) return 'Not as expected';
   return results.experiment.expectations.length === 0 ? undefined : 'As expected';
@@ -201,8 +203,8 @@ export const isAsExpected = (results: Results): boolean =>
   results.experiment.variants.every(({ name }) => verdictOn(results, name) === undefined);
 
 /**
- * One row per run. A measure with several values appears as mean, median, maximum and count. Rows of runs that do not count have
- * no values, so that the mean of a column is right.
+ * Formats a CSV with one row per run. A measure with several values appears as mean, median, maximum and count. Rows of
+ * runs that do not count have no values, so that column means are correct.
  */
 export function csvOf({ experiment, outcomes: all }: Results): string {
   const outcomes = all.filter(({ isHunt }) => isHunt !== true);
@@ -239,7 +241,7 @@ export function csvOf({ experiment, outcomes: all }: Results): string {
 const linesOf = (rows: readonly (readonly string[])[]): string =>
   `${rows.map((row) => row.map(cellOf).join(',')).join('\r\n')}\r\n`;
 
-/** Quotes a cell by RFC 4180, and so that a spreadsheet does not take a text for a formula. */
+/** Quotes a cell according to RFC 4180, and escapes text that a spreadsheet would treat as a formula. */
 function cellOf(text: string): string {
   const safe = /^[=+@]/.test(text) ? `'${text}` : text;
   return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;

@@ -1,11 +1,11 @@
-/** What the code under test has, and which fields of an experiment's file belong to which tier. */
+/** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
 import { EXPERIMENT_FAULTS, type World } from './experiment.ts';
 import type { FaultKind } from './faults.ts';
 import type { Field } from './fields.ts';
 
 type Tier = World['tier'];
 
-/** A number, or one of some words. */
+/** The allowed values of a setting: a numeric range or a list of choices. */
 export type SettingBounds =
   | { min: number; max: number; tier?: World['tier'] }
   | { choices: readonly string[]; tier?: World['tier'] }
@@ -13,22 +13,25 @@ export type SettingBounds =
 
 /** The features that the code under test has, by name. */
 export interface Subject {
-  /** Settings with `tier` are for whole nodes or for federations; the others are for a replica. */
+  /**
+   * The settings that can be varied. Those with `tier` apply to complete nodes or to federations; the others apply to a
+   * replica.
+   */
   settings: Readonly<Record<string, SettingBounds>>;
   mutations: readonly string[];
-  /** Returns true for the name of a program whose mistake is hidden; absent if there are none. */
+  /** Returns true for the name of a program with a hidden planted bug; absent if there are none. */
   isProgram?: (name: string) => boolean;
   /** The faults of the tier of nodes. */
   nodeFaults: readonly FaultKind[];
-  /** The faults of sites; absent: none. */
+  /** The faults of sites; absent if there are none. */
   siteFaults?: readonly FaultKind[];
   /** Resolves the path of a file that the experiment names; undefined when it does not exist. */
   locate: (path: string) => string | undefined;
-  /** Reads a file whose path `locate` gave; absent: an experiment can name no file with numbers. */
+  /** Reads a file at a path returned by `locate`. If this is absent, an experiment cannot use data files. */
   read?: (path: string) => string;
 }
 
-/** A field that is not here belongs to all. */
+/** The tiers to which each field belongs. A field that is not listed belongs to all tiers. */
 const FIELDS = {
   members: ['consensus', 'nodes'],
   leader: ['consensus'],
@@ -47,7 +50,10 @@ const FIELDS = {
 type TierField = keyof typeof FIELDS;
 const isTierField = (name: string): name is TierField => Object.hasOwn(FIELDS, name);
 
-/** Refuses fields that only another tier uses: they would have no effect, and equal variants would be compared. */
+/**
+ * Rejects fields that only another tier uses, because they would have no effect and identical variants would be
+ * compared.
+ */
 export function refuseOthers(
   top: Record<TierField | 'vary' | 'variants' | 'settings', Field>,
   tier: Tier,

@@ -1,6 +1,6 @@
 /**
- * Writes a trace as an HTML page that needs no network: a sequence diagram next to the members' states, with steps in both
- * directions. Pure.
+ * Renders a trace as a self-contained HTML page: a sequence diagram next to the members' states, which can be stepped
+ * through in both directions. Pure.
  */
 import { escape } from './drawing.ts';
 import { CUT_SHORT, type MemberState, type Row, rowsOf, type RunTrace, tellState } from './trace.ts';
@@ -20,7 +20,7 @@ export function tracePage(trace: RunTrace): string {
   const arrows = rows.map((row, i) => arrowOf(row, places[i]!));
   const marks = rows.map((row, i) => markOf(row, places[i]!));
   const lifelines = members.map((_, i) => `<line class="life" x1="${xOf(i)}" x2="${xOf(i)}" y1="0" y2="${height}"/>`);
-  // The changes of members' states in each row, which the page adds up.
+  // The member state change of each row, which the page's script accumulates.
   const changes = rows.map(({ step }) =>
     step.type === 'state' ? [members.indexOf(step.member), tellState(step.state), classOf(step.state)] : 0,
   );
@@ -44,7 +44,7 @@ const xOf = (member: number): number => MARGIN + member * COLUMN + COLUMN / 2;
 const yOf = (row: number): number => (row + 1) * ROW;
 
 interface Place {
-  /** The row's number, and the row in which its message was sent. */
+  /** The row's index. `sentAt` is the row in which its message was sent. */
   i: number;
   sentAt: number;
   members: readonly string[];
@@ -85,7 +85,7 @@ function markOf({ atMs, step, isArrival }: Row, { i, members, width }: Place): s
   return `${time}${lost}<text class="message" x="${from + side * 7}" y="${y - 3}" text-anchor="${anchor}">${escape(step.text)}</text>`;
 }
 
-/** Key, label of the button, meaning. */
+/** The page's controls, each as key, button label and description. */
 const CONTROLS = [
   ['Home', '|◀', 'to the first step (Home)'],
   ['N', '⚡ ◀', 'to the fault before (N)'],

@@ -1,7 +1,10 @@
 /** Moves through a trace in a terminal, step by step in both directions, and draws the screen. Pure. */
 import { CUT_SHORT, type Row, rowsOf, type RunTrace, tellRow, tellState } from './trace.ts';
 
-/** Lines other than the steps: title, members with their states, the rest of a long step, keys. */
+/**
+ * The number of screen lines that are not steps: the title, the members with their states, the rest of a long step, and
+ * the key help.
+ */
 const FRAME_LINES = 7;
 /** Characters before each step: the mark and the time. */
 const HEAD = 13;
@@ -22,7 +25,7 @@ export class TraceWalk {
     this.#jump((row) => row.step.type === 'fault' && row.step.isVerdict === true, 1);
   }
 
-  /** Takes a key by its name in terminals. False: the user has quit. */
+  /** Handles a key, given by its terminal name. Returns false if the user has quit. */
   press(key: string): boolean {
     const last = this.#rows.length - 1;
     const isFault = ({ step }: Row): boolean => step.type === 'fault';

@@ -7,11 +7,11 @@ export interface MemberState {
   votedFor: string | undefined;
   lastIndex: number;
   commitIndex: number;
-  /** Of a protocol of one's own: its own words. */
+  /** For a custom protocol: the status fields that it exposes. */
   shown?: Record<string, string | number>;
 }
 
-/** Times are ms since faults and load began, and negative before. */
+/** One step of a trace. Times are in ms since the faults and load began, and negative before that. */
 export type Step =
   | { type: 'message'; atMs: number; from: string; to: string; text: string; arrivesMs: number | undefined }
   | { type: 'state'; atMs: number; member: string; state: MemberState | undefined }
@@ -23,11 +23,14 @@ export interface RunTrace {
   title: string;
   members: string[];
   steps: Step[];
-  /** The trace reached its limit, and later steps are missing. */
+  /** True if the trace reached its size limit, so that later steps are missing. */
   isCut: boolean;
 }
 
-/** An arrival has a row of its own, so that arrows point down in the direction of time. */
+/**
+ * One displayed row of a trace. A message's arrival has its own row, so that arrows point downwards in the direction of
+ * time.
+ */
 export interface Row {
   atMs: number;
   step: Step;

@@ -1,10 +1,11 @@
 /**
- * Experiments on controllers (docs/developers/controller-experiments.md). A story is played without faults for a reference, and then
- * once for each fault at each place where it could matter. A run that differs from the reference is a finding.
+ * Experiments on controllers (docs/developers/controller-experiments.md). A scenario (`story`) first runs without
+ * faults to build a reference, and then once for each fault at each injection point where the fault could matter. A run
+ * that differs from the reference is a finding.
  * Owns: the order of the runs, and what counts as a finding.
  * Imports: base, api. Never: the API server, controllers, files, processes; the caller passes in a `Target`.
- * Read next: stage.ts (the seam), faults.ts (the places), injector.ts (the faults), run.ts, reference.ts (the comparison),
- * timing.ts, verdict.ts, read.ts.
+ * Read next: stage.ts (the interface to the simulator or real processes), faults.ts (the injection points), injector.ts
+ * (the faults), run.ts, reference.ts (the comparison), timing.ts, verdict.ts, read.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Variant } from './experiment.ts';
@@ -20,11 +21,14 @@ import type { Finding, Verdict } from './verdict.ts';
 export type { Finding, Verdict } from './verdict.ts';
 
 /**
- * A random choice, such as the node of a Pod, can be the same in a few runs. So where runs are cheap, the first difference is
- * checked against this many runs without faults.
+ * A random choice, such as a Pod's node, can happen to be the same in a few runs. So when runs are cheap, the first
+ * difference is checked against this many fault-free runs.
  */
 const REFERENCES_BEFORE_A_FINDING = 12;
-/** Some writes of a real process depend on a race, so a run that misses its place is played again. */
+/**
+ * Some writes of a real process depend on a race, so a run that misses its injection point gets up to this many
+ * attempts.
+ */
 const ATTEMPTS_TO_REACH = 3;
 
 export interface Trial extends TimingSetup {
@@ -36,17 +40,20 @@ export interface Trial extends TimingSetup {
   runsMax: number;
   invariants?: Readonly<Record<string, Invariant>>;
   excuse?: Excuse;
-  /** Replaces the plan, for a replay or a sample. */
+  /** Selects the faults to run instead of the full plan, for a replay or a sample. */
   choose?: (planned: PlannedFault[]) => PlannedFault[];
-  /** With it the most promising places come first, and none begins once it returns true. */
+  /** If set, the most promising injection points run first, and no run starts after this function returns true. */
   isTimeUp?: () => boolean;
-  /** The target ends its runs by this signal. The verdict then has what was found so far. */
+  /** The signal with which the target aborts its runs. The verdict then contains the findings so far. */
   signal?: AbortSignal;
   onRun?: (progress: { done: number; planned: number }) => void;
   onFinding?: (finding: Finding, steps: readonly string[]) => Promise<void>;
 }
 
-/** Faults: LAB_STORY when the story cannot be played without faults, LAB_RUNS; those of the target. */
+/**
+ * Runs a controller experiment and returns its verdict. Faults: LAB_STORY if the scenario fails without faults,
+ * LAB_RUNS, and the target's faults.
+ */
 export function examine(trial: Trial): Promise<Verdict> {
   return new Examination(trial).play();
 }
@@ -66,11 +73,11 @@ class Examination {
     unconfirmed: [],
     excused: [],
   };
-  /** The runs without faults. */
+  /** The traces of the fault-free runs. */
   readonly #traces: Trace[] = [];
   #reference: Reference | undefined;
   #planned: PlannedFault[] = [];
-  /** The sorts of difference that have outlasted a patient run. */
+  /** The categories of difference that persisted in a run with extended waits. */
   readonly #lasting = new Set<string>();
 
   constructor(trial: Trial) {
@@ -91,7 +98,8 @@ class Examination {
   async #playAll(): Promise<void> {
     const { target, variant, references, runsMax, isTimeUp, onRun, choose = (all) => all } = this.#trial;
     const patient = await this.#measurePauses();
-    // Its states expose references that end a step too early. Its writes are no places: other runs do not wait for periodic ones.
+    // The states of the long-wait run reveal reference runs that end a step too early. Its writes are not used as
+    // injection points, because other runs do not wait for periodic writes.
     const first = await this.#playReferences(references, target.isDeterministic ? undefined : patient);
     if (first === undefined) return;
     const places = { traces: first.traces.slice(0, references), names: first.names };
@@ -116,13 +124,14 @@ class Examination {
       this.#timing.notePause(trace.longestPauseMs);
       return trace;
     } catch (error) {
-      // Something changes periodically, or the story relies on short steps. If it is simply wrong, the next run says so.
+      // Either something changes periodically, or the scenario relies on short steps. If the scenario is simply wrong,
+      // the next run reports it.
       if (isFault(error, 'LAB_STORY')) return undefined;
       throw error;
     }
   }
 
-  /** Plays runs without faults until there are `count`. Undefined: one of them violates an invariant. */
+  /** Executes fault-free runs until there are `count`. Returns undefined if one of them violates an invariant. */
   async #playReferences(count: number, patient?: Trace): Promise<Reference | undefined> {
     const traces = this.#traces;
     const indexes = Array.from({ length: count }, (_, index) => index).slice(traces.length);
@@ -145,7 +154,8 @@ class Examination {
 
   async #playPlace(fault: PlannedFault, { names }: Reference): Promise<void> {
     const { target, excuse = () => undefined } = this.#trial;
-    // In the simulator a run with a fault repeats the run without faults that has its place, up to that place.
+    // In the simulator, a run with a fault repeats the fault-free run in which its injection point was found, up to
+    // that point.
     const play = (waits: Waits): Promise<Trace> =>
       this.#run(fault.reference ?? 0, waits, { fault, reference: this.#reference!, names, excuse });
     const waits = this.#timing.forFault;
@@ -164,7 +174,10 @@ class Examination {
     this.#seen.excused.push(...trace.excused.map((one) => ({ ...one, fault })));
   }
 
-  /** A difference of real processes counts if one of two more runs shows one too. `waits` are those of the run that has found it. */
+  /**
+   * With real processes, a difference counts only if one of two further runs also shows a difference. `waits` are the
+   * wait times of the run that found it.
+   */
   async #confirm(
     { fault, differences }: Finding,
     { play, waits }: { play: (waits: Waits) => Promise<Trace>; waits: Waits },
@@ -203,7 +216,7 @@ class Examination {
     await Promise.all(Array.from({ length: this.#trial.target.lanes ?? 1 }, lane));
   }
 
-  /** Its lists are in the order of the plan, whatever the order of the runs was. */
+  /** Builds the verdict. Its lists are in the order of the plan, regardless of the order in which runs finished. */
   #verdict(): Verdict {
     const { excuse } = this.#trial;
     const seen = this.#seen;

@@ -1,15 +1,17 @@
-/** Finds the resource for a kind or for a word such as `deploy`, as kubectl does. What was found is kept for later runs. */
+/**
+ * Resolves a kind or a name such as `deploy` to its API resource, as kubectl does. Results are cached for later runs.
+ */
 import { Fault } from '#src/base/fault.ts';
 import type { Api, Time } from './stage.ts';
 
-/** A new definition is served after at most this long. */
+/** The longest wait for a new CustomResourceDefinition to be served. */
 const SERVED_MS_MAX = 10_000;
 const RETRY_MS = 250;
 
 export interface Resource {
   /** `/api/v1` or `/apis/GROUP/VERSION`. */
   base: string;
-  /** The plural. */
+  /** The plural name of the resource. */
   name: string;
   kind: string;
   namespaced: boolean;
@@ -23,12 +25,15 @@ export class Discovery {
   readonly #found = new Map<string, Resource>();
   readonly #remedy: string;
 
-  /** `remedy` ends the message about an unknown kind. */
+  /** `remedy` is the advice appended to the error message for an unknown kind. */
   constructor({ remedy = "check the name, or put its definition first in 'setup'" } = {}) {
     this.#remedy = remedy;
   }
 
-  /** Without `apiVersion`, `word` may end in its group: `widgets.example.com`. Faults: LAB_STORY. */
+  /**
+   * Finds the resource named by `word`. Without `apiVersion`, `word` may end in its group: `widgets.example.com`.
+   * Faults: LAB_STORY.
+   */
   async find(cluster: Cluster, word: string, apiVersion?: string): Promise<Resource> {
     const key = `${word} ${apiVersion}`;
     for (const endMs = cluster.time.nowMs() + SERVED_MS_MAX; !this.#found.has(key);) {

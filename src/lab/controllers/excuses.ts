@@ -1,4 +1,7 @@
-/** The differences that are no findings: those that follow from the fault itself, and those that an experiment ignores. */
+/**
+ * Decides which differences are not findings: those that follow from the fault itself, and those that the experiment
+ * ignores.
+ */
 import type { Ignored } from './experiment.ts';
 import type { Excuse } from './run.ts';
 

@@ -1,4 +1,4 @@
-/** An experiment on a controller, as data: what its file says, with manifests read and paths made absolute. */
+/** The data of a controller experiment: the content of its file, with manifests loaded and paths made absolute. */
 import type { KubeObject } from '#src/api/object.ts';
 
 export const FAULT_KINDS = [
@@ -14,15 +14,18 @@ export type FaultKind = (typeof FAULT_KINDS)[number];
 export interface ControllerExperiment {
   name: string;
   question: string;
-  /** A file without `variants` has one. */
+  /** The variants to run. A file without `variants` has a single variant. */
   variants: Variant[];
-  /** Applied before the controller starts: definitions, roles, its own Deployment. */
+  /**
+   * The objects applied before the controller starts: CustomResourceDefinitions, roles and the controller's own
+   * Deployment.
+   */
   setup: KubeObject[];
   story: Step[];
   pods: 'pretended' | 'real';
-  /** The number of pretended nodes. */
+  /** The number of fake nodes. */
   nodes: number;
-  /** The number of runs without faults. */
+  /** The number of fault-free reference runs. */
   references: number;
   /** A step is over when no object has changed for this long. */
   quietMs?: number;
@@ -31,9 +34,12 @@ export interface ControllerExperiment {
   ignore: Ignored[];
   /** The path of a module whose exported functions are invariants. */
   invariants?: string;
-  /** An experiment with more places for faults is refused. */
+  /** The maximum number of injection points. An experiment with more is rejected. */
   runsMax: number;
-  /** An experiment may pass with this many places that were not reached or whose difference was not confirmed. */
+  /**
+   * The experiment can still pass with this many injection points that were not reached or whose difference was not
+   * confirmed.
+   */
   unjudgedMax: number;
 }
 
@@ -41,7 +47,7 @@ export interface Variant {
   name: string;
   controller: ControllerSpec;
   faults: FaultKind[];
-  /** The kinds of fault that must find something. Empty: none may. */
+  /** The kinds of fault that are expected to produce a finding. If the list is empty, no finding is allowed. */
   expect: FaultKind[];
 }
 
@@ -49,12 +55,15 @@ export type ControllerSpec =
   /** A built-in controller's name, or 'all'. */
   | { type: 'builtIn'; name: string }
   | { type: 'module'; path: string; env: Record<string, string> }
-  /** `directory` is that of the experiment's file. */
+  /** A command to run. `directory` is the directory of the experiment's file. */
   | { type: 'run'; command: string[]; directory: string; env: Record<string, string> }
   /** The Deployment is among the manifests of `setup`. */
   | { type: 'deployment'; namespace: string; name: string; env: Record<string, string> };
 
-/** `kind` is anything that kubectl takes: a kind, a plural or a short name. Without `name`, all that `selector` matches. */
+/**
+ * Selects objects. `kind` is anything that kubectl accepts: a kind, a plural or a short name. Without `name`, every
+ * object that matches `selector` is selected.
+ */
 export interface Selection {
   kind: string;
   namespace: string;
@@ -67,18 +76,18 @@ export type Step =
   | { type: 'patch'; target: Selection; patch: object; subresource?: string }
   | { type: 'scale'; target: Selection; replicas: number }
   | { type: 'delete'; target: Selection; cascade: 'background' | 'foreground' | 'orphan' }
-  /** Until an object exists and has the fields of `until`, or until all are gone. */
+  /** Waits until an object exists and has the fields of `until`, or until all selected objects are deleted. */
   | { type: 'wait'; target: Selection; until: object | 'deleted'; timeoutMs: number }
   | { type: 'sleep'; ms: number }
-  /** Puts pretended Pods into a state (pretended-nodes.ts). */
+  /** Sets the state of Pods on fake nodes (pretended-nodes.ts). */
   | { type: 'pods'; target: Selection; state: string };
 
-/** Left out of the verdict. `*` matches any text. */
+/** A rule for differences that are left out of the verdict. `*` matches any text. */
 export interface Ignored {
-  /** `Kind/name`. */
+  /** The object, as `Kind/name`. */
   object: string;
-  /** A path such as `status.kopf`, with all below it; or `count`, `created`, `deleted`. */
+  /** A field path such as `status.kopf`, including everything below it; or `count`, `created` or `deleted`. */
   field: string;
-  /** Only under these faults; absent: under all. */
+  /** The kinds of fault to which the rule applies; absent means all kinds. */
   faults?: FaultKind[];
 }

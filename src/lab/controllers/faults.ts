@@ -1,31 +1,32 @@
-/** One fault at one place, as data, and the places where a fault could matter. */
+/** Describes one fault at one injection point, and finds the injection points at which a fault could matter. */
 import type { FaultKind } from './experiment.ts';
 import type { Names } from './names.ts';
 import type { WriteRequest } from './stage.ts';
 import type { Named, SeenEvent, SeenWrite, Trace } from './trace.ts';
 
 /**
- * A write or a watch event, in words that are the same in every run: `create pods web-*`. It is not addressed by its position
- * among all writes, since a real process may order independent writes differently each time.
+ * An injection point: a write or a watch event, described by text that is the same in every run, such as `create pods
+ * web-*`. It is not identified by its position among all writes, because a real process may order independent writes
+ * differently each time.
  */
 export interface Place {
   what: string;
-  /** 1 for the first time that this happens. */
+  /** The occurrence of this write or event, counted from 1. */
   nth: number;
-  /** The index of the first run without faults that has this place; absent: 0. */
+  /** The index of the first fault-free run that contains this injection point; absent means 0. */
   reference?: number;
 }
 
 export type PlannedFault = Place &
   (
     | { kind: Exclude<FaultKind, 'stale-state' | 'missed-state'> }
-    /** The restart comes after this step, and shows the state before the write. */
+    /** The controller restarts after step `afterStep` and then sees the state from before the write. */
     | { kind: 'stale-state'; afterStep: number }
     /** `throughNextStep`: the watches are paused until the next step has changed the object again. */
     | { kind: 'missed-state'; throughNextStep: boolean }
   );
 
-/** The runs without faults, from which places are taken. */
+/** The fault-free runs from which injection points are taken. */
 export interface Places {
   traces: readonly Trace[];
   names: Names;
@@ -45,7 +46,7 @@ export function writeText(write: WriteRequest, names: Names): string {
 export const eventText = (event: Omit<SeenEvent, 'step'>, names: Names): string =>
   `${event.type} ${event.resource} ${objectText(event, names)}`;
 
-/** Each of these kinds of fault at each place that any of the runs has. */
+/** Plans each of the given kinds of fault at each injection point that occurs in any of the runs. */
 export function planFaults({ traces, names }: Places, kinds: readonly FaultKind[]): PlannedFault[] {
   return kinds.flatMap((kind) => {
     const planned = new Map<string, PlannedFault>();
@@ -65,7 +66,10 @@ function faultsIn(trace: Trace, kind: FaultKind, names: Names): PlannedFault[] {
   return writes.map((place, at) => ({ kind, ...place, afterStep: restartStepOf(trace.writes[at]!, trace) }));
 }
 
-/** Where the place is in its run without faults; undefined if it is not there, as in the replay of an old finding. */
+/**
+ * Finds the step of a fault's injection point in its fault-free run. Returns undefined if the point is missing, as can
+ * happen when an old finding is replayed.
+ */
 export function locate(
   fault: PlannedFault,
   { traces, names }: Places,
@@ -88,8 +92,9 @@ function numbered(texts: readonly string[]): Place[] {
 }
 
 /**
- * An old state leads the controller to repeat its write. That does the most harm when another object has taken the name
- * meanwhile. Otherwise the restart comes when the story has moved on the furthest.
+ * Chooses the step after which the controller restarts with stale state. Stale state makes the controller repeat its
+ * write, which does the most harm after another object has reused the name. If no object does, the restart follows the
+ * last step.
  */
 function restartStepOf(write: SeenWrite, { steps }: Trace): number {
   const createdBy = (step: number): number =>
@@ -100,7 +105,10 @@ function restartStepOf(write: SeenWrite, { steps }: Trace): number {
   return again < 0 ? steps.length - 1 : again;
 }
 
-/** A state is brief if the same step overwrites it, or if the next step begins with the same object. A deletion is always brief. */
+/**
+ * Plans faults that hide short-lived states. A state is short-lived if the same step overwrites it, or if the next step
+ * begins with the same object. A deletion always counts as short-lived.
+ */
 function missedStates({ events }: Trace, names: Names): PlannedFault[] {
   const places = numbered(events.map((event) => eventText(event, names)));
   const isSame = (a: SeenEvent, b: SeenEvent | undefined): boolean =>

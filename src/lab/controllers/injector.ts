@@ -1,6 +1,7 @@
 /**
- * The instances of the controller in one run, and the gates in front of them. It notes their writes and events, and carries out the
- * run's fault when its place is reached. All kinds of fault are here, for the simulator and for real processes alike.
+ * Manages the controller instances of one run and the gates that intercept their requests. The injector records their
+ * writes and watch events, and injects the run's fault when its injection point is reached. It implements every kind of
+ * fault, for both the simulator and real processes.
  */
 import { eventText, type PlannedFault, writeText } from './faults.ts';
 import type { SeenEvent, SeenWrite } from './trace.ts';
@@ -12,23 +13,23 @@ export interface InjectorSetup {
   stage: Stage;
   cluster: ObservedCluster;
   isDeterministic: boolean;
-  /** Absent in a run without faults. */
+  /** The fault to inject; absent in a fault-free run. */
   planned?: { fault: PlannedFault; names: Names } | undefined;
-  /** Waits until the controller has done all that it does in its present view. */
+  /** Waits until the controller has finished reacting to the state that it currently sees. */
   calm: () => Promise<unknown>;
-  /** Gets the errors of faults that continue in the background. */
+  /** Receives the errors of faults that continue in the background. */
   failed: (error: unknown) => void;
 }
 
-/** The injector's side of one instance. */
+/** The injector's state for one controller instance. */
 interface Running {
   state: 'working' | 'frozen' | 'killed';
   instance?: Instance;
 }
 
-/** Watch events that wait. */
+/** A hold that delays the delivery of watch events. */
 interface Hold {
-  /** Undefined: those of all resources. */
+  /** The resource whose events are held; undefined means all resources. */
   resource: string | undefined;
   over: PromiseWithResolvers<'deliver' | 'expire'>;
 }
@@ -39,15 +40,18 @@ export class Injector {
   /** Writes that were applied. */
   readonly writes: SeenWrite[] = [];
   readonly events: SeenEvent[] = [];
-  /** The step during which the place of the fault was reached. */
+  /** The step during which the fault's injection point was reached. */
   reachedInStep: number | undefined;
   readonly #setup: InjectorSetup;
   #current: Running = { state: 'working' };
   #step = 0;
-  /** Until the first instance has started, no fault could kill it. */
+  /** False until the first instance has started, because until then a fault has nothing to kill. */
   #isArmed = false;
   #tasks = 0;
-  /** How often the place's write or event has happened, and how many such writes are under way. */
+  /**
+   * The number of times that the injection point's write or event has occurred. `#underWay` counts such writes in
+   * flight.
+   */
   #passed = 0;
   #underWay = 0;
   readonly #seenVersions = new Set<string>();
@@ -56,19 +60,19 @@ export class Injector {
   #revisionBeforeWrite: number | undefined;
   #stale: { revision: string; listed: Set<string> } | undefined;
   #hold: Hold | undefined;
-  /** The hold ends in the step of this number. */
+  /** The number of the step in which the held watch events are released. */
   #holdsUntilStep: number | undefined;
 
   constructor(setup: InjectorSetup) {
     this.#setup = setup;
   }
 
-  /** A fault is in progress, so the objects cannot be checked yet. */
+  /** True while a fault is in progress, so the objects cannot be checked yet. */
   get isBusy(): boolean {
     return this.#tasks > 0;
   }
 
-  /** The controller is kept from seeing the present step. */
+  /** True while the watch events of the current step are hidden from the controller. */
   get hidesStep(): boolean {
     return this.#holdsUntilStep !== undefined;
   }
@@ -78,7 +82,7 @@ export class Injector {
     this.#isArmed = true;
   }
 
-  /** Call when the story has made the requests of a step. */
+  /** Call this when the scenario has sent the requests of a step. */
   stepTaken(): void {
     if (this.#holdsUntilStep !== this.#step) return;
     this.#holdsUntilStep = undefined;
@@ -130,7 +134,8 @@ export class Injector {
         if (!this.#setup.isDeterministic && !listed.has(resource)) this.#setup.cluster.touch();
         listed.add(resource);
         const stale = this.#stale;
-        // Only the list that fills a cache is old. A controller that asks again gets a consistent answer, as the API promises.
+        // Only the initial list that fills a cache is stale. A controller that lists again gets a consistent response,
+        // as the API guarantees.
         if (stale === undefined || stale.listed.has(resource) || !isJudgedResource(resource)) return undefined;
         stale.listed.add(resource);
         return stale.revision;
@@ -174,7 +179,10 @@ export class Injector {
     };
   }
 
-  /** The faults that begin before a write. The result is to be called when that write has reached the API server. */
+  /**
+   * Injects the faults that begin before a write. Call the returned function when that write has reached the API
+   * server.
+   */
   async #beforeWrite(old: Running, { kind }: PlannedFault): Promise<(() => void) | undefined> {
     if (kind !== 'leader-change' && kind !== 'second-instance') return undefined;
     this.reachedInStep = this.#step;
@@ -184,7 +192,8 @@ export class Injector {
     this.#inBackground(async () => {
       if (kind === 'leader-change') await old.instance?.loseLeadership?.();
       await this.#startInstance();
-      // A real process would still be starting when the write arrives, and the two would never overlap.
+      // Without this wait, a real process would still be starting when the write arrives, and the two instances would
+      // never overlap.
       if (kind === 'leader-change' || !this.#setup.isDeterministic) await this.#setup.calm();
       goesOn.resolve();
       // A write whose connection has broken meanwhile never arrives.
@@ -199,7 +208,7 @@ export class Injector {
   #noteEvent(resource: string, { type, object }: Change): void {
     const { namespace, name, generateName, resourceVersion = '' } = object.metadata ?? {};
     this.#revision = Math.max(this.#revision, Number(resourceVersion));
-    // Several watches may bring the same event.
+    // Several watches may deliver the same event.
     if (!this.#isArmed || !isJudgedResource(resource) || this.#seenVersions.has(resourceVersion)) return;
     this.#seenVersions.add(resourceVersion);
     const event = { resource, type, namespace, name, generateName, step: this.#step };
@@ -212,7 +221,7 @@ export class Injector {
     else this.#inBackground(() => this.#releaseWhenCalm('expire'));
   }
 
-  /** The run's fault, if it is still to come and waits for a write or event like this one. */
+  /** Returns the run's fault if it has not been injected yet and its injection point matches this write or event. */
   #pending(textOf: (names: Names) => string): PlannedFault | undefined {
     const { planned } = this.#setup;
     if (planned === undefined || this.reachedInStep !== undefined) return undefined;

@@ -1,4 +1,7 @@
-/** Verdicts on controllers as a JUnit report: a suite for each variant and seed, with a case for each place and one for the verdict. */
+/**
+ * Formats controller verdicts as a JUnit report: a suite for each variant and seed, with a test case for each injection
+ * point and one for the verdict.
+ */
 import type { Variant } from './experiment.ts';
 import type { PlannedFault } from './faults.ts';
 import { conclusionOf, doubtLines, faultText, findingLines } from './text.ts';
@@ -13,7 +16,7 @@ export interface Suite {
 
 interface Case {
   name: string;
-  /** Absent: it has passed. */
+  /** Why the test case did not pass; absent if it passed. */
   result?: { tag: 'failure' | 'error' | 'skipped'; message: string; lines?: readonly string[] };
 }
 

@@ -1,9 +1,15 @@
-/** Manifests that users give to an experiment or a throw-away cluster: the objects in their documents, and how one is applied. */
+/**
+ * Extracts the objects from manifests that users pass to an experiment or a throw-away cluster, and builds the requests
+ * that apply them.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { pathOf, type Resource } from './discovery.ts';
 import type { Api } from './stage.ts';
 
-/** A misspelled field would be dropped, and the test would cover less than it says. */
+/**
+ * Requests strict field validation. Otherwise a misspelled field would be dropped, and the test would cover less than
+ * it claims.
+ */
 export const STRICT = 'fieldValidation=Strict';
 
 /** Unpacks Lists and skips empty documents. Check each object with `missingFieldsOf`. */
@@ -21,7 +27,7 @@ export function missingFieldsOf(object: KubeObject | null): string[] {
 
 /** The request for a server-side apply. */
 export function applyRequest(object: KubeObject, resource: Resource, fieldManager: string): Parameters<Api['send']> {
-  // A manifest that was read from a cluster has these, and an apply would be refused for them.
+  // A manifest that was exported from a cluster has these fields, and they would cause the apply to be rejected.
   const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
   const path = pathOf(resource, metadata.namespace ?? 'default', metadata.name ?? '');
   const query = `fieldManager=${fieldManager}&force=true&${STRICT}`;

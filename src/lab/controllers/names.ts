@@ -1,6 +1,6 @@
 /**
- * Names with random parts, such as `web-x7k2p` or `worker-3fa9c1`, get a pattern in their place: `web-*`. Which parts are random is
- * learned from the runs without faults, so it does not matter who generates them.
+ * Replaces names that have random parts, such as `web-x7k2p` or `worker-3fa9c1`, with patterns such as `web-*`. The
+ * random parts are learned from the fault-free runs, so it does not matter which component generates them.
  */
 import { GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
 import type { Snapshot } from './observed.ts';
@@ -8,11 +8,11 @@ import type { Snapshot } from './observed.ts';
 const WORD = /[a-z0-9]+(?:-+[a-z0-9]+)*/g;
 
 export class Names {
-  /** The parts between hyphens that names have in every run. */
+  /** The hyphen-separated name parts that occur in every run. */
   readonly #steady: ReadonlySet<string>;
   readonly #patterns = new Set<string>();
 
-  /** `runs`: the last snapshot of each run without faults. */
+  /** `runs` holds the last snapshot of each fault-free run. */
   constructor(runs: readonly Snapshot[]) {
     const words = runs.map(({ objects, deleted }) =>
       [...objects, ...deleted].flatMap((object) => namesIn(object).join(' ').match(WORD) ?? []),
@@ -22,7 +22,7 @@ export class Names {
     for (const word of words.flat()) this.#patterns.add(this.#patternOf(word));
   }
 
-  /** The text with a pattern for each random name in it. */
+  /** Returns the text with each random name replaced by its pattern. */
   inText(text: string): string {
     if (!text.includes('-')) return text;
     return text.replace(WORD, (word) => {
@@ -37,7 +37,8 @@ export class Names {
       generateName !== '' && (name === '' || name.length === generateName.length + GENERATED_SUFFIX_LENGTH);
     const whole = isGenerated ? `${generateName}?????` : name;
     if (this.#patterns.has('*') && this.#patternOf(whole) === '*') return '*';
-    // The question marks mask a random part, so that the pattern is that of the names before.
+    // The question marks stand for the generated suffix, so that the pattern matches the one learned from the
+    // fault-free runs.
     const pattern = this.#patternOf(whole);
     if (this.#patterns.has(pattern)) return pattern;
     return isGenerated ? `${generateName}*` : this.inText(name);
@@ -49,7 +50,10 @@ export class Names {
   }
 }
 
-/** The object's own name, and those of its parts: a Pod's volume `kube-api-access-z92fr` is random too. */
+/**
+ * Collects the object's own name and the names nested in it, because a Pod's volume name such as
+ * `kube-api-access-z92fr` is random too.
+ */
 function namesIn(value: unknown): string[] {
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([key, member]) => {

@@ -4,14 +4,14 @@ import type { Api, Change, Stage, Time } from './stage.ts';
 
 export const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
 
-/** These change all the time, and no verdict rests on them. */
+/** The kinds that are left out of verdicts, because they change constantly. */
 const UNJUDGED_KINDS = new Set(['Event', 'Lease']);
 export const isJudgedResource = (resource: string): boolean => !/^(events|leases)(\.[a-z.]*k8s\.io)?$/.test(resource);
 
 /** The cluster at the end of a step. Its objects are shared and never changed. */
 export interface Snapshot {
   objects: readonly Seen[];
-  /** Since the run began. */
+  /** The objects created since the run began. */
   created: readonly Seen[];
   deleted: readonly Seen[];
 }
@@ -23,10 +23,10 @@ export class ObservedCluster implements FollowedCluster<Seen> {
   readonly send: Api['send'];
   /** The newest revision that was seen. */
   revision = 0;
-  /** A write that changes only times is no change. */
+  /** The time of the last change. A write that changes only timestamps does not count. */
   changedAtMs: number;
   lastChanged: Seen | undefined;
-  /** The longest time without a change that a change has ended, while pauses were measured. */
+  /** The longest interval without a change that was followed by a change, within `measuringPauses`. */
   longestPauseMs = 0;
   #measuresSinceMs = Infinity;
   readonly #texts = new Map<string, string>();
@@ -58,21 +58,24 @@ export class ObservedCluster implements FollowedCluster<Seen> {
     for (const listener of this.listeners) listener(object, isGone);
   }
 
-  /** The cluster is not quiet now. */
+  /** Records activity, which restarts the quiet period. */
   touch(): void {
     const nowMs = this.time.nowMs();
     this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - Math.max(this.changedAtMs, this.#measuresSinceMs));
     this.changedAtMs = nowMs;
   }
 
-  /** Pauses count only during this work, since the story's own waits are none of the controller's. */
+  /**
+   * Runs `work` and measures pauses only during it, so that the scenario's own waits are not attributed to the
+   * controller.
+   */
   async measuringPauses(work: () => Promise<void>): Promise<void> {
     this.#measuresSinceMs = this.time.nowMs();
     await work();
     this.#measuresSinceMs = Infinity;
   }
 
-  /** Creations and deletions count from now on. */
+  /** Resets the lists of created and deleted objects. */
   beginCounting(): void {
     this.#created = [];
     this.#deleted = [];
@@ -82,7 +85,10 @@ export class ObservedCluster implements FollowedCluster<Seen> {
     return { objects: [...this.objects.values()], created: [...this.#created], deleted: [...this.#deleted] };
   }
 
-  /** Waits until nothing has changed for `quietMs`, counted from now at the earliest. False: `limitMs` has passed first. */
+  /**
+   * Waits until nothing has changed for `quietMs`, counted from now at the earliest. Returns false if `limitMs` passes
+   * first.
+   */
   async quiet(quietMs: number, limitMs: number): Promise<boolean> {
     const sinceMs = this.time.nowMs();
     for (;;) {

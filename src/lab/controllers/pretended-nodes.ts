@@ -1,7 +1,7 @@
 /**
- * Pretended nodes: a Node with a Lease, and the status of its Pods, all through the API. Nothing runs.
- * The state of a Pod is 'ready', 'unready', 'nopull', 'restarts:N' or 'exit:N'. An image of such a name leads to that state, any other
- * to 'ready'; a story can say otherwise.
+ * Fake nodes. Each is a Node with a Lease that reports the status of its Pods through the API; no container runs. The
+ * state of a Pod is 'ready', 'unready', 'nopull', 'restarts:N' or 'exit:N'. An image with such a name leads to that
+ * state and any other image to 'ready', unless the scenario overrides the state.
  */
 import { type ConditionLike, formatTime, type ObjectMeta } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -12,7 +12,7 @@ const NODES = '/api/v1/nodes';
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const STRATEGIC = 'application/strategic-merge-patch+json';
 
-/** An object of any kind, with the fields that are read of Pods. */
+/** An object of any kind, typed with the Pod fields that this module reads. */
 export interface Seen {
   kind: string;
   metadata: ObjectMeta & { name: string; uid: string };
@@ -41,7 +41,7 @@ export const isTrue = (object: Seen, type: string): boolean =>
 export const imageOf = (pod: Seen): string => pod.spec?.containers?.[0]?.image ?? '';
 
 export interface NodeBehavior<T> {
-  /** A story's own rule for the state of a Pod. */
+  /** The scenario's own rule for the state of a Pod. */
   rule: (pod: T) => string | undefined;
   /** While true, deleted Pods keep running. */
   holdsDeletions: boolean;
@@ -55,7 +55,7 @@ export interface NodeShape {
 
 export class PretendedNodes<T extends Seen = Seen> {
   readonly behavior: NodeBehavior<T> = { rule: () => undefined, holdsDeletions: false };
-  /** States of single Pods, by uid. */
+  /** State overrides for individual Pods, keyed by uid. */
   readonly states = new Map<string, string>();
   readonly #cluster: FollowedCluster<T>;
   /** The nodes that renew their Lease and report their Pods. */
@@ -69,7 +69,7 @@ export class PretendedNodes<T extends Seen = Seen> {
     else if (object.kind === 'Pod') this.#tend(object.metadata.uid).catch(this.#failed);
   };
 
-  /** `failed` gets the errors of work in the background; by default they are unhandled. */
+  /** `failed` receives the errors of background work; by default they become unhandled rejections. */
   constructor(cluster: FollowedCluster<T>, failed = (error: unknown): void => void Promise.reject(error as Error)) {
     this.#cluster = cluster;
     this.#failed = failed;
@@ -89,7 +89,7 @@ export class PretendedNodes<T extends Seen = Seen> {
     const { message, metadata } = body as Seen & { message?: string };
     if (code !== 201) throw new Fault('LAB_STORY', `the node ${name} was refused: ${message}`, 'never');
     this.#live.add(name);
-    // A Pod may have been bound before the answer came.
+    // A Pod may have been bound to the node before the response arrived.
     this.tendAll();
     await this.#cluster.send('POST', LEASES, {
       metadata: { name, ownerReferences: [{ apiVersion: 'v1', kind: 'Node', name, uid: metadata.uid }] },
@@ -108,7 +108,7 @@ export class PretendedNodes<T extends Seen = Seen> {
     this.#live.delete(name);
   }
 
-  /** The node reports these conditions. If it was silent, it also reports all its Pods again. */
+  /** Makes the node report these conditions. If it had stopped reporting, it also reports all its Pods again. */
   async report(name: string, conditions: Record<string, string> = {}): Promise<void> {
     if (!this.#live.has(name)) this.#written.clear();
     this.#live.add(name);
@@ -156,7 +156,7 @@ export class PretendedNodes<T extends Seen = Seen> {
     this.#busy.delete(uid);
   }
 
-  /** What the node has to report next of the Pod, if anything. */
+  /** Returns the next state that the node has to report for the Pod, if any. */
   #nextState(uid: string): string | undefined {
     const pod = this.#cluster.objects.get(uid);
     if (pod === undefined || this.#isStopped() || !this.#live.has(pod.spec?.nodeName ?? '')) return undefined;

@@ -1,9 +1,10 @@
-/** The order of places when there may not be time for all of them. */
+/** Orders injection points by priority, for when there may not be time to try all of them. */
 import { locate, type PlannedFault, type Places } from './faults.ts';
 
 /**
- * Mistakes hide between two writes of one step, and around writes that create or delete. The second place of a sort, such as a crash
- * after another `create pods`, mostly repeats the first, so each sort gets one place before any gets two.
+ * Bugs tend to hide between two writes of one step, and around writes that create or delete. A second injection point
+ * of the same category, such as a crash after another `create pods`, mostly repeats the first, so each category gets
+ * one run before any gets two.
  */
 export function mostPromisingFirst(planned: readonly PlannedFault[], places: Places): PlannedFault[] {
   const ranked = planned

@@ -31,24 +31,26 @@ const STEP_FIELDS: Record<Step['type'], string[]> = {
   sleep: [],
 };
 
-/** The context of the file. */
+/** The context needed to read an experiment's file. */
 export interface Surroundings {
   directory: string;
   builtIns: readonly string[];
   /** The absolute path of a file that the experiment names; undefined if there is none. */
   locate(name: string): string | undefined;
   read(path: string): string;
-  /** The manifest files in a folder, by name; undefined: the path is no folder. */
+  /** Lists the manifest files in a folder, by name; undefined if the path is not a folder. */
   manifestsIn(path: string): string[] | undefined;
 }
 
-/** Other experiments have none of these fields. The file of a finding has the last one. */
+/**
+ * Returns true if the file is a controller experiment or a saved finding. Other experiments have none of these fields.
+ */
 export function isAboutController(text: string): boolean {
   const { contents } = parseDocument(text, { logLevel: 'silent' });
   return isMap(contents) && ['controller', 'story', 'finding'].some((name) => contents.has(name));
 }
 
-/** Faults: LAB_FILE with all mistakes, each with its line. */
+/** Parses a controller experiment. Faults: LAB_FILE, listing every error with its line. */
 export function readControllerExperiment(path: string, text: string, around: Surroundings): ControllerExperiment {
   const source = new Source(path, text);
   const top = source.root.fields([
@@ -74,7 +76,7 @@ export function readControllerExperiment(path: string, text: string, around: Sur
     story,
     pods,
     nodes: top.nodes.number(1, { min: 0, max: 100, whole: true }),
-    // One run cannot show what differs between runs.
+    // At least two runs are needed to show what varies between runs.
     references: top.references.number(3, { min: 2, max: 100, whole: true }),
     runsMax: top.runsMax.number(2000, { min: 1, max: 1_000_000, whole: true }),
     unjudgedMax: top.unjudgedMax.number(0, { min: 0, max: 1_000_000, whole: true }),
@@ -213,7 +215,7 @@ function ignoredOf(field: Field): Ignored {
   };
 }
 
-/** Files, folders and manifests, alone or in a list. */
+/** Loads the objects of a field that holds a file, a folder, an inline manifest, or a list of these. */
 function manifestsOf(field: Field, around: Surroundings): KubeObject[] {
   return field.items().flatMap((item) => {
     const path = item.isMap ? undefined : fileOf(item, around);
@@ -239,7 +241,10 @@ function mapOf(field: Field): object {
   return {};
 }
 
-/** Parts of objects are read as kubectl reads them, which is not the YAML of the experiment itself: `0400` is octal. */
+/**
+ * Returns a field's source text, so that it can be parsed by kubectl's YAML rules. These differ from the experiment's:
+ * `0400` is octal.
+ */
 function yamlOf({ node, source }: Field): string {
   const [from = 0, to] = (isNode(node) && node.range) || [];
   return ' '.repeat(from - (source.text.lastIndexOf('\n', from - 1) + 1)) + source.text.slice(from, to);

@@ -1,4 +1,4 @@
-/** What the runs without faults have in common, and how another run differs from that. */
+/** The reference: what the fault-free runs have in common, and how another run differs from it. */
 import { Names } from './names.ts';
 import type { Snapshot } from './observed.ts';
 import type { Difference, Trace } from './trace.ts';
@@ -7,32 +7,35 @@ import { COUNTS, emptyEntry, type Entry, keyOf, type State, stateOf } from './st
 const ABSENT = '(absent)';
 const NOTHING = emptyEntry();
 
-/** The scheduler may choose any of them. */
+/** Matches the names of fake nodes, any of which the scheduler may choose. */
 const PRETENDED_NODE = /^pretended-\d+$/;
 
-/** A count or a field on which the runs without faults disagree, and which is not simply generated anew in each run. */
+/** A count or field on which the fault-free runs disagree, other than values that are generated afresh in each run. */
 export interface Disagreement {
   object: string;
-  /** The name of one such object. A name that is missing in some runs counts as random, so `object` may have only a pattern. */
+  /**
+   * The name of one affected object. A name that is missing from some runs counts as random, so `object` may hold only
+   * a pattern.
+   */
   example: string | undefined;
-  /** A path, or `count`. */
+  /** A field path, or `count`. */
   field: string;
-  /** The first step that shows it. */
+  /** The first step in which the runs disagree. */
   step: number;
-  /** One for each run. */
+  /** The value in each run. */
   values: string[];
 }
 
 export class Reference {
   readonly traces: readonly Trace[];
   readonly names: Names;
-  /** By object: the paths that differ between the runs, after any step. */
+  /** The field paths that differ between the runs after any step, keyed by object. */
   readonly varying = new Map<string, Set<string>>();
   readonly disagreements: Disagreement[] = [];
   /** For each step, the state of each run. */
   readonly #steps: State[][];
 
-  /** All traces have the same steps. */
+  /** All traces must have the same steps. */
   constructor(traces: readonly Trace[]) {
     this.traces = traces;
     this.names = new Names(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
@@ -59,7 +62,10 @@ export class Reference {
           this.varying.getOrInsertComputed(key, () => new Set()).add(field);
   }
 
-  /** A count may be anywhere between those of the runs. Fields are compared with a run that has as many objects of that name. */
+  /**
+   * Compares a snapshot with the reference at a step. A count may be anywhere in the range of the reference runs.
+   * Fields are compared with a run that has the same number of objects of that name.
+   */
   compare(step: number, snapshot: Snapshot): Difference[] {
     const states = this.#steps[step];
     if (states === undefined) return [{ object: 'story', field: 'steps', expected: `${step}`, found: 'more' }];
@@ -83,7 +89,7 @@ export class Reference {
       const alike = expected.filter(({ count }) => count === entry.count);
       for (const difference of differentFields(alike[0]?.fields ?? entry.fields, entry.fields)) {
         const { field } = difference;
-        // A generated password has another value in each run, but it must have one.
+        // A generated password has a different value in each run, but it must be present.
         const isMissing = !entry.fields.has(field) && alike.every(({ fields }) => fields.has(field));
         if (isMissing || this.varying.get(object)?.has(field) !== true) differences.push({ object, ...difference });
       }
@@ -95,13 +101,14 @@ export class Reference {
 const keysOf = (states: readonly State[]): Set<string> => new Set(states.flatMap((state) => [...state.keys()]));
 
 /**
- * A password or a port has another value in each run, and the runs agree on all else. But a phase that is `Ready` twice and `Pending`
- * once depends on a race or on a step that has ended early, and so does an object that exists only in some runs.
+ * Finds real disagreements between runs. A password or port that differs in every run is not one. But a phase that is
+ * `Ready` twice and `Pending` once points to a race or to a step that ended early, and so does an object that exists in
+ * only some runs.
  */
 function* disagreementsOf(entries: readonly Entry[]): Generator<Pick<Disagreement, 'field' | 'values'>> {
   const counts = entries.map(({ count }) => `${count}`);
   if (new Set(counts).size > 1) return yield { field: 'count', values: counts };
-  // Generated keys of a map are different fields in each run, but equally many.
+  // Generated map keys appear as different fields in each run, but their number is the same.
   const lacksFields = new Set(entries.map(({ fields }) => fields.size)).size > 1;
   for (const field of new Set(entries.flatMap(({ fields }) => [...fields.keys()]))) {
     const lists = entries.map(({ fields }) => fields.get(field));

@@ -1,4 +1,7 @@
-/** Plays a story once, with one fault or none. After each step it waits until the cluster is quiet, and checks it. */
+/**
+ * Runs a scenario once, with one fault or none. After each step, the run waits until the cluster is quiet and then
+ * checks it.
+ */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { locate, type PlannedFault } from './faults.ts';
 import { Injector } from './injector.ts';
@@ -10,13 +13,13 @@ import type { Difference, Trace } from './trace.ts';
 import type { Stage } from './stage.ts';
 import type { Waits } from './timing.ts';
 
-/** A cluster that has not become quiet after this many times `patience` never will. */
+/** A cluster that is not quiet after this multiple of `patience` is assumed never to become quiet. */
 const PATIENCES_MAX = 4;
 
 export interface Story {
   /** Runs before the controller starts. */
   prepare(scene: Scene): Promise<void>;
-  /** Faults: LAB_STORY when a step cannot be taken. */
+  /** Runs the steps of the scenario. Faults: LAB_STORY if a step cannot be executed. */
   play(scene: Scene): Promise<void>;
 }
 
@@ -24,21 +27,27 @@ export interface Scene {
   readonly cluster: ObservedCluster;
   /** Ends a step: waits until the cluster is quiet, and checks it. It rejects when the run is over. */
   endStep(title: string): Promise<void>;
-  /** Ends the run with an error of work in the background. */
+  /** Fails the run with an error from background work. */
   readonly failed: (error: unknown) => void;
 }
 
-/** Returns a text that says what is wrong, or nothing. `isSettled`: a step is over, and the cluster is quiet. */
+/**
+ * Returns a description of the violation, or nothing if the invariant holds. `isSettled` is true when a step is over
+ * and the cluster is quiet.
+ */
 export type Invariant = (cluster: { objects: readonly Seen[]; isSettled: boolean }) => unknown;
 
-/** Returns why a difference is no finding, or nothing. */
+/** Returns the reason why a difference is not a finding, or undefined if it is one. */
 export type Excuse = (difference: Difference, fault: PlannedFault) => string | undefined;
 
 export interface RunSetup extends Waits {
   story: Story;
   invariants: Readonly<Record<string, Invariant>>;
   isDeterministic: boolean;
-  /** Absent in a run without faults. `names` are those with which the fault was planned. */
+  /**
+   * The fault and its context; absent in a fault-free run. `names` are the name patterns with which the fault was
+   * planned.
+   */
   faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse } | undefined;
 }
 
@@ -68,7 +77,7 @@ export class Run {
     });
   }
 
-  /** Faults: LAB_STORY when a run without faults cannot be played to its end; those of the stage. */
+  /** Executes the run. Faults: LAB_STORY if a fault-free run cannot be completed, and the stage's faults. */
   async play(): Promise<Trace> {
     try {
       await Promise.race([this.#failure.promise, this.#playStory()]);
@@ -78,7 +87,7 @@ export class Run {
         this.#differences = [abnormal('story', 'error', error.message)];
       else if (!isFault(error, 'LAB_DIFFERS')) throw error;
     } finally {
-      // This also stops the pretended nodes, which would otherwise write into the next run of a real cluster.
+      // This also stops the fake nodes, which would otherwise write into the next run on a real cluster.
       this.#cluster.listeners.clear();
     }
     const { writes, events, reachedInStep } = this.#injector;
@@ -146,26 +155,32 @@ export class Run {
     }
   }
 
-  /** Before the fault, the reference shows when a step is complete. After it, a controller that pauses may still do harm. */
+  /**
+   * The quiet period that ends a step. It can be short before the fault, because the reference shows when a step is
+   * complete. After the fault, a controller that pauses may still do harm.
+   */
   get #quietMs(): number {
     const { faulted, quietMs, briefQuietMs } = this.#setup;
     return faulted !== undefined && this.#injector.reachedInStep === undefined ? briefQuietMs : quietMs;
   }
 
-  /** In the simulator no step is shorter than without faults, so that timers of the controller fire in the same steps. */
+  /**
+   * The duration of this step in the fault-free run. In the simulator no step may be shorter, so that the controller's
+   * timers fire in the same steps.
+   */
   get #usualMs(): number {
     const { faulted, isDeterministic } = this.#setup;
     if (!isDeterministic || faulted === undefined) return 0;
     return faulted.reference.traces[faulted.fault.reference ?? 0]?.steps[this.#steps.length]?.tookMs ?? 0;
   }
 
-  /** Before its fault, a real process has not yet come as far as without faults. */
+  /** Returns true if, before the fault, a real process has not yet caught up with the fault-free run. */
   #isBehind(): boolean {
     const { faulted, isDeterministic } = this.#setup;
     if (isDeterministic || faulted === undefined || this.#injector.reachedInStep !== undefined) return false;
     const { fault, reference, names } = faulted;
     const step = this.#steps.length;
-    // The state does not show a write that changes nothing.
+    // Check the injection point too, because a write that changes nothing does not show in the state.
     if (locate(fault, { traces: reference.traces, names })?.step === step) return true;
     return reference.compare(step, this.#cluster.snapshot()).length > 0;
   }
@@ -185,7 +200,7 @@ export class Run {
   #judge(): Difference[] {
     const violated = this.#violations({ isSettled: true });
     const { faulted } = this.#setup;
-    // What differs before the fault is not its doing.
+    // Differences that appear before the fault are not caused by it.
     if (faulted === undefined || this.#injector.reachedInStep === undefined) return violated;
     const { reference, fault, excuse } = faulted;
     const judged = reference
@@ -214,7 +229,7 @@ export class Run {
     });
   }
 
-  /** The first differences count. The fault ends the story. */
+  /** Records the differences unless earlier ones were recorded, and returns the error that aborts the scenario. */
   #differs(differences: Difference[]): Fault {
     if (this.#differences.length === 0) this.#differences = differences;
     return new Fault('LAB_DIFFERS', 'the run differs from the reference', 'never');

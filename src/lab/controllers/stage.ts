@@ -1,24 +1,27 @@
 /**
- * The seam between an experiment on a controller and the place where it is played: the simulator, or real processes. A stage
- * provides a cluster and starts instances of the controller. It decides nothing: it asks the `Gate` about each request and watch
- * event of an instance. Nodes have no part in this, so no cluster outside an experiment can have these faults.
+ * The interface between a controller experiment and the environment in which it runs: the simulator or real processes.
+ * A stage provides a cluster and starts instances of the controller. It makes no decisions itself, but consults the
+ * `Gate` for each request and watch event of an instance. Nodes are not involved, so these faults cannot occur in a
+ * cluster outside an experiment.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Variant } from './experiment.ts';
 
 export interface Target {
-  /** The same seed gives the same run. Otherwise a finding counts only if a second run shows it too. */
+  /** True if the same seed gives the same run. Otherwise a finding counts only if a second run shows it too. */
   readonly isDeterministic: boolean;
-  /** Used where the experiment names no `quiet` or `patience`. */
+  /** The wait times used when the experiment sets no `quiet` or `patience`. */
   readonly defaults: { quietMs: number; patienceMs: number };
   /** How many runs may be under way at once; absent: one. */
   readonly lanes?: number;
-  /** Calls `play` with a cluster that has nothing of earlier runs, and afterwards ends all instances and watches. */
+  /**
+   * Calls `play` with a cluster that holds no state from earlier runs, and afterwards stops all instances and watches.
+   */
   withStage<T>(run: { variant: Variant; seed: number }, play: (stage: Stage) => Promise<T>): Promise<T>;
 }
 
 export interface Stage {
-  /** An administrator's requests, which meet no fault. */
+  /** An administrator's API client, whose requests are never subject to faults. */
   readonly api: Api;
   readonly time: Time;
   /**
@@ -27,25 +30,26 @@ export interface Stage {
    */
   follow(listener: (change: Change) => void): Promise<void>;
   /**
-   * Starts an instance of the controller, all of whose requests pass `gate`. Resolves when it has begun to work, or to wait for
-   * its turn as leader. An instance that exits by itself is started again behind the same gate, as a kubelet would do.
+   * Starts an instance of the controller, all of whose requests pass through `gate`. Resolves when it has begun to work
+   * or to wait for leadership. An instance that exits by itself is restarted behind the same gate, as a kubelet would
+   * restart it.
    */
   start(gate: Gate): Promise<Instance>;
 }
 
 export interface Instance {
-  /** Like SIGKILL. */
+  /** Kills the instance abruptly, like SIGKILL. */
   kill(): Promise<void>;
-  /** Frees the Leases that it holds, as if they had expired. */
+  /** Releases the Leases that the instance holds, as if they had expired. */
   loseLeadership?(): Promise<void>;
 }
 
 export interface Api {
-  /** `body` is sent as JSON, and the answer is parsed. */
+  /** Sends a request with `body` as JSON, and returns the parsed response. */
   send(method: string, path: string, body?: unknown, contentType?: string): Promise<{ code: number; body: unknown }>;
 }
 
-/** Real or virtual. A stage ends a run early by rejecting `sleep`. */
+/** A real or virtual clock. A stage aborts a run by rejecting `sleep`. */
 export interface Time {
   nowMs(): number;
   sleep(ms: number): Promise<void>;
@@ -56,11 +60,17 @@ export interface Change {
   object: KubeObject;
 }
 
-/** The layer between one instance and the API server. A promise of it never settles once the instance is killed. */
+/**
+ * Intercepts the traffic between one instance and the API server. Its promises never settle once the instance has been
+ * killed.
+ */
 export interface Gate {
-  /** Call before a write is passed on; dry runs and reviews are reads. Call the result with the API server's answer. */
+  /**
+   * Call this before a write is forwarded; dry runs and reviews count as reads. Call the returned function with the API
+   * server's response.
+   */
   write(request: WriteRequest): Promise<(answer: WriteAnswer) => AnswerFate>;
-  /** Call before any other request is passed on. */
+  /** Call this before any other request is forwarded. */
   read(): Promise<void>;
   /**
    * Call for each list, but not for its further pages, and for each watch that begins with the existing objects. If the result
@@ -75,25 +85,28 @@ export interface Gate {
 }
 
 export interface WriteRequest {
-  /** create, update, patch, delete or deletecollection. */
+  /** The API verb: create, update, patch, delete or deletecollection. */
   verb: string;
-  /** As kubectl names it: `pods`, `deployments.apps`. */
+  /** The resource as kubectl names it: `pods`, `deployments.apps`. */
   resource: string;
   subresource?: string | undefined;
   namespace?: string | undefined;
   /** For a create, the `metadata.name` of its body. */
   name?: string | undefined;
   generateName?: string | undefined;
-  /** Which controller writes, where an instance has several. */
+  /** The name of the controller that writes, if an instance runs several. */
   by?: string | undefined;
 }
 
 export interface WriteAnswer {
-  /** The API server has accepted the write. */
+  /** True if the API server accepted the write. */
   isApplied: boolean;
-  /** Of the object in the answer, if it has one. */
+  /** The resourceVersion of the object in the response, if there is one. */
   resourceVersion?: string | undefined;
 }
 
-/** 'lose': the instance gets 504 Timeout instead. 'never': it gets nothing, since it is being killed. */
+/**
+ * What happens to the response to a write. 'lose': the instance gets 504 Timeout instead. 'never': it gets nothing,
+ * because it is being killed.
+ */
 export type AnswerFate = 'deliver' | 'lose' | 'never';

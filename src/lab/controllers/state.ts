@@ -1,6 +1,7 @@
 /**
- * A snapshot in the form in which runs are compared: for each `Kind/name`, its fields by path. Objects whose names have the same
- * pattern are one entry, with all of their values. The order in lists does not count, and nor do times, addresses and revisions.
+ * Normalizes a snapshot for comparison between runs: for each `Kind/name`, its fields by path. Objects whose names have
+ * the same pattern share one entry, which holds all their values. List order, timestamps, addresses and revisions are
+ * ignored.
  */
 import type { Names } from './names.ts';
 import { type Snapshot, TIME } from './observed.ts';
@@ -21,7 +22,7 @@ export type State = Map<string, Entry>;
 
 export const emptyEntry = (): Entry => ({ count: 0, created: 0, deleted: 0, fields: new Map() });
 
-/** `Kind/name`, with the namespace before the name unless it is `default`. */
+/** Returns an object's key: `Kind/name`, with the namespace before the name unless it is `default`. */
 export function keyOf({ kind, metadata }: Pick<Seen, 'kind' | 'metadata'>, names: Names): string {
   const { namespace = 'default' } = metadata;
   return `${kind}/${namespace === 'default' ? '' : `${names.inText(namespace)}/`}${names.of(metadata)}`;
@@ -64,7 +65,8 @@ function addFields(object: Seen, fields: Entry['fields'], plain: (text: string) 
     else if (typeof value !== 'object') add(path, String(value as number));
     else
       for (const [name, member] of Object.entries(value)) {
-        // A controller that writes twice raises the generation; what counts is whether it has seen the last one.
+        // An extra write raises the generation, so compare only whether the controller has observed the latest
+        // generation.
         if (name === 'observedGeneration')
           add(`${path}.${name}`, member === object.metadata.generation ? 'current' : 'behind');
         else if (!UNCOMPARED.has(name)) walk(`${path}.${plain(name)}`, member);

@@ -1,4 +1,4 @@
-/** The story of an experiment's file: its setup, its pretended nodes, and its steps as requests to the API. */
+/** Builds the scenario of an experiment's file: its setup, its fake nodes, and its steps as API requests. */
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault, isFault, unreachable } from '#src/base/fault.ts';
 import { Discovery, pathOf } from './discovery.ts';
@@ -18,7 +18,7 @@ const PROPAGATION = { background: 'Background', foreground: 'Foreground', orphan
 export function storyOf(experiment: ControllerExperiment, { controller }: Variant): Story {
   const discovery = new Discovery();
   const players = new WeakMap<Scene, Player>();
-  // The stage runs the controller's own Deployment.
+  // Identifies the controller's own Deployment, which the stage runs itself.
   const isController = ({ kind, metadata }: KubeObject): boolean =>
     controller.type === 'deployment' &&
     kind === 'Deployment' &&
@@ -156,7 +156,10 @@ class Player {
   }
 }
 
-/** A list has the wanted items if each of them matches one of its own, as `conditions: [{type: Ready, status: "True"}]` does. */
+/**
+ * Returns true if `value` contains the fields of `wanted`. A list matches if each wanted item matches one of its items,
+ * as in `conditions: [{type: Ready, status: "True"}]`.
+ */
 function hasFields(value: unknown, wanted: unknown): boolean {
   if (Array.isArray(wanted))
     return Array.isArray(value) && wanted.every((one) => value.some((item) => hasFields(item, one)));

@@ -1,11 +1,11 @@
-/** Verdicts on controllers as text. */
+/** Formats the verdicts of controller experiments as text. */
 import { unreachable } from '#src/base/fault.ts';
 import { FAULT_KINDS, type FaultKind, type Variant } from './experiment.ts';
 import type { PlannedFault } from './faults.ts';
 import type { Difference } from './trace.ts';
 import { type Doubt, doubtsOf, type Finding, outcomeOf, type Verdict } from './verdict.ts';
 
-/** The finding's file has all differences, in full. */
+/** The number of differences to print. The finding's file has all of them in full. */
 const DIFFERENCES_SHOWN = 5;
 const VALUE_CHARACTERS_MAX = 120;
 const COUNTED: Record<string, string> = { count: 'existing', created: 'created', deleted: 'deleted' };
@@ -63,7 +63,10 @@ export function findingLines(
 const stepTitle = (at: number, steps: readonly string[]): string =>
   `step ${at}${steps[at] === undefined ? '' : ` (${steps[at]})`}`;
 
-/** An object that is missing or extra was also created or deleted less or more often. That needs no line of its own. */
+/**
+ * Returns true if a `created` or `deleted` difference merely repeats a missing or extra object, and so needs no line of
+ * its own.
+ */
 function repeatsCount(difference: Difference, all: readonly Difference[]): boolean {
   const { object, field } = difference;
   if (field !== 'created' && field !== 'deleted') return false;
@@ -72,7 +75,7 @@ function repeatsCount(difference: Difference, all: readonly Difference[]): boole
   return all.some((one) => one.object === object && one.field === 'count' && excess(one) === sign * excess(difference));
 }
 
-/** One row for each kind of fault, over all seeds. */
+/** Returns one table row for each kind of fault, summed over all seeds. */
 export function faultRows({ faults }: Variant, verdicts: readonly Verdict[]): string[][] {
   const count = (kind: FaultKind, of: (verdict: Verdict) => (PlannedFault | undefined)[]): string =>
     String(verdicts.flatMap(of).filter((fault) => fault?.kind === kind).length);
@@ -88,7 +91,7 @@ export function faultRows({ faults }: Variant, verdicts: readonly Verdict[]): st
   ];
 }
 
-/** What was measured, in the words of an experiment's file. */
+/** Formats the measured wait times, using the field names of an experiment's file. */
 export function timingLines([verdict]: readonly Verdict[]): string[] {
   const { pauseMs, retryMs, quietMs = 0, patienceMs = 0 } = verdict?.timing ?? {};
   const measured = [
@@ -104,7 +107,7 @@ export function timingLines([verdict]: readonly Verdict[]): string[] {
 const seconds = (ms: number): string => `${Math.round(ms / 100) / 10}s`;
 const places = ({ length }: readonly unknown[]): string => (length === 1 ? '1 place' : `${length} places`);
 
-/** For each doubt: a few words, and then what was seen and what to change. */
+/** For each reason that makes a verdict inconclusive: a short summary, then what was observed and what to change. */
 const DOUBTS: Record<Doubt, (verdict: Verdict) => { summary: string; lines: string[] }> = {
   interrupted: ({ played, notPlayed }) => ({
     summary: 'it was interrupted',
@@ -158,7 +161,7 @@ const DOUBTS: Record<Doubt, (verdict: Verdict) => { summary: string; lines: stri
   }),
 };
 
-/** Each doubt once, from the first verdict that has it. */
+/** Formats each reason for an inconclusive result once, from the first verdict that has it. */
 export function doubtLines(verdicts: readonly Verdict[], unjudgedMax = 0): string[] {
   const first = new Map<Doubt, Verdict>();
   for (const verdict of verdicts) for (const doubt of doubtsOf(verdict, unjudgedMax)) first.getOrInsert(doubt, verdict);
@@ -168,7 +171,7 @@ export function doubtLines(verdicts: readonly Verdict[], unjudgedMax = 0): strin
   });
 }
 
-/** The outcome in a few words. */
+/** Summarizes a verdict's outcome in a few words. */
 export function conclusionOf(variant: Variant, verdict: Verdict, unjudgedMax: number): string {
   const outcome = outcomeOf(variant, verdict, unjudgedMax);
   if (outcome === 'failed') return surpriseOf(variant, verdict) ?? '';
@@ -181,7 +184,7 @@ export function conclusionOf(variant: Variant, verdict: Verdict, unjudgedMax: nu
   return unjudged.length === 0 ? 'no finding' : `no finding; ${places(unjudged)} not judged, as 'unjudgedMax' allows`;
 }
 
-/** What the verdict did not count against the controller. */
+/** Lists the differences that the verdicts did not count against the controller. */
 export function allowanceLines(verdicts: readonly Verdict[]): string[] {
   const listed = (items: readonly string[]): string => {
     const all = [...new Set(items)];
@@ -203,7 +206,7 @@ export function allowanceLines(verdicts: readonly Verdict[]): string[] {
   ];
 }
 
-/** Says how a verdict differs from what the variant expects; undefined if it does not. */
+/** Describes how a verdict differs from what the variant expects; undefined if it matches. */
 export function surpriseOf({ expect, faults }: Variant, { findings, played }: Verdict): string | undefined {
   if (findings.some(({ fault }) => fault === undefined)) return 'it fails without any fault';
   if (faults.length > 0 && played.length === 0)

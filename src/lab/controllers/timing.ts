@@ -1,13 +1,13 @@
 /**
- * How long runs wait. No program can tell whether a silent controller has finished or only pauses, so the times that an experiment
- * leaves open are derived from patient runs: `quiet` from the pauses in a first run without faults, and `patience` from the delay
- * of a retry, which shows only after a fault.
+ * Determines how long runs wait. No program can tell whether an idle controller has finished or is only pausing, so
+ * wait times that an experiment leaves unset are measured in runs with long waits ("patient" runs). `quiet` comes from
+ * the pauses in a first fault-free run, and `patience` from the delay of a retry, which shows only after a fault.
  */
 import type { Target } from './stage.ts';
 
 /** A run without faults has nothing to compare with, so on real processes it allows at least this pause between two writes. */
 const PAUSE_MS_MIN = 2000;
-/** In virtual time, a controller has reacted after this long. */
+/** The virtual time after which a simulated controller is assumed to have reacted. */
 const SIMULATED_CALM_MS = 1000;
 /** Another run may be slower than the measured one by this factor. */
 const MARGIN = 1.5;
@@ -16,11 +16,11 @@ const PATIENT_QUIET_MS = { real: 12_000, simulated: 45_000 };
 /** The longest delay of a retry that is noticed on real processes. kopf repeats a failed handler after a minute. */
 const PATIENT_RETRY_MS = 75_000;
 
-/** The times of one run. */
+/** The wait times of one run. */
 export interface Waits {
   /** A step is over when nothing has changed for this long. */
   quietMs: number;
-  /** The same before the fault, while the cluster equals the reference. */
+  /** The shorter `quietMs` that applies before the fault, while the cluster matches the reference. */
   briefQuietMs: number;
   /** Before the fault, a real process that is behind the reference gets this long for its next write. */
   pauseMs: number;
@@ -36,16 +36,16 @@ export interface TimingSetup {
   patienceMs?: number | undefined;
   /** A fault lasts until nothing has changed for this long. */
   calmMs?: number;
-  /** The times that are not given are measured. Otherwise they are the target's defaults. */
+  /** If true, wait times that are not given are measured. Otherwise they are the target's defaults. */
   measuresTimes?: boolean;
 }
 
 export interface TimingReport {
   quietMs: number;
   patienceMs: number;
-  /** The longest pause in the patient run; absent if there was no such run. */
+  /** The longest pause in the long-wait run; absent if there was no such run. */
   pauseMs?: number | undefined;
-  /** The longest delay of a retry that `patience` was raised for. */
+  /** The longest retry delay for which `patience` was raised. */
   retryMs?: number | undefined;
 }
 
@@ -58,7 +58,7 @@ export class Timing {
     this.#setup = setup;
   }
 
-  /** For the run that measures pauses; undefined if none is needed. */
+  /** The wait times of the run that measures pauses; undefined if no such run is needed. */
   get forPatientRun(): Waits | undefined {
     if (this.#setup.measuresTimes !== true || this.#setup.quietMs !== undefined) return undefined;
     const quietMs = this.#patientQuietMs;
@@ -74,7 +74,7 @@ export class Timing {
   get forFault(): Waits {
     const { target, ...given } = this.#setup;
     const { defaults, isDeterministic } = target;
-    // The patient run has shown that the cluster can be quiet for that long, but not for longer.
+    // The long-wait run has shown that the cluster can stay quiet for `#patientQuietMs`, but not for longer.
     const measuredMs = Math.min(withMargin(this.#pauseMs), this.#patientQuietMs);
     const quietMs = given.quietMs ?? Math.max(defaults.quietMs, measuredMs);
     return {
@@ -86,7 +86,7 @@ export class Timing {
     };
   }
 
-  /** For a run that shows whether a difference only waits for a late retry. */
+  /** The wait times of a run that checks whether a late retry repairs a difference. */
   get forPatientFault(): Waits {
     const waits = this.forFault;
     if (this.#setup.measuresTimes !== true || this.#setup.patienceMs !== undefined) return waits;
@@ -111,5 +111,5 @@ export class Timing {
   }
 }
 
-/** Rounded up to a tenth of a second, since users copy it into their file. */
+/** Adds the safety margin and rounds up to a tenth of a second, because users copy the value into their file. */
 const withMargin = (ms = 0): number => Math.ceil((ms * MARGIN) / 100) * 100;

@@ -6,9 +6,12 @@ import type { TimingReport } from './timing.ts';
 import type { Difference, Trace } from './trace.ts';
 
 export interface Finding {
-  /** Absent: an invariant is violated without any fault. */
+  /** The injected fault; absent if an invariant was violated without any fault. */
   fault?: PlannedFault;
-  /** The steps in which the fault began and the differences showed; 0 is the start of the controller. */
+  /**
+   * The step in which the fault began; `step` is the one in which the differences appeared. Step 0 is the start of the
+   * controller.
+   */
   faultStep?: number;
   step: number;
   differences: Difference[];
@@ -17,32 +20,35 @@ export interface Finding {
 export interface Verdict {
   /** The titles of the steps. */
   steps: string[];
-  /** Of the first run without faults. */
+  /** The number of writes in the first fault-free run. */
   writes: number;
   references: number;
   timing: TimingReport;
-  /** The faults whose place was reached. */
+  /** The faults whose injection point was reached. */
   played: PlannedFault[];
   notReached: PlannedFault[];
-  /** The time was over or the experiment was interrupted before their turn. */
+  /** The faults that were not run, because time ran out or the experiment was interrupted. */
   notPlayed: PlannedFault[];
   isInterrupted: boolean;
   findings: Finding[];
-  /** They showed in only one of three runs. */
+  /** The findings that appeared in only one of three runs. */
   unconfirmed: Finding[];
-  /** `Kind/name path` of what differs between the runs without faults. */
+  /** The fields that vary between the fault-free runs, as `Kind/name path`. */
   leftOut: string[];
-  /** Those differences between the runs without faults behind which a finding could hide. */
+  /** The differences between the fault-free runs that could hide a finding. */
   disagreements: Disagreement[];
   excused: (Trace['excused'][number] & { fault: PlannedFault })[];
 }
 
-/** Why a run without findings proves less than it seems to. */
+/** A reason why a result without findings is inconclusive. */
 export type Doubt = 'interrupted' | 'nothing-played' | 'disagreement' | 'not-reached' | 'unconfirmed' | 'not-played';
 
 export type Outcome = 'passed' | 'failed' | 'not-judged';
 
-/** `unjudgedMax` places may be unreached or unconfirmed. */
+/**
+ * Lists the reasons why a verdict is inconclusive. Up to `unjudgedMax` injection points may be unreached or
+ * unconfirmed.
+ */
 export function doubtsOf(verdict: Verdict, unjudgedMax: number): Doubt[] {
   const { played, notReached, notPlayed, unconfirmed, findings, isInterrupted } = verdict;
   const isAllowed = played.length > 0 && notReached.length + unconfirmed.length <= unjudgedMax;
@@ -58,7 +64,10 @@ export function doubtsOf(verdict: Verdict, unjudgedMax: number): Doubt[] {
   return (Object.keys(holds) as Doubt[]).filter((doubt) => holds[doubt]);
 }
 
-/** A finding stands whatever else is in doubt. The absence of one counts only without a doubt. */
+/**
+ * Decides whether a variant passed. A finding always counts, but the absence of findings counts only if the verdict is
+ * conclusive.
+ */
 export function outcomeOf({ expect }: Pick<Variant, 'expect'>, verdict: Verdict, unjudgedMax: number): Outcome {
   const kinds = verdict.findings.map(({ fault }) => fault?.kind);
   if (kinds.includes(undefined) || (expect.length === 0 && kinds.length > 0)) return 'failed';

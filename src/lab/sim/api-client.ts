@@ -1,6 +1,6 @@
 /**
  * A simulated client of the Kubernetes API, which sends requests through the Http port.
- * Owns: the choice of a server, and what an answer says about the outcome of a write.
+ * Owns: the choice of a server, and deriving the outcome of a write from the response.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { HttpFetchResult } from '#src/base/ports/http.ts';
@@ -24,7 +24,7 @@ export interface TokenObject {
 
 export interface ApiAnswer {
   outcome: Outcome;
-  /** 0: there was no answer. */
+  /** The HTTP status, or 0 if there was no response. */
   status: number;
   body: unknown;
 }
@@ -44,7 +44,7 @@ export interface AdminClient {
   readonly privateKeyPem: string;
 }
 
-/** What clients need of a cluster. */
+/** The parts of a simulated cluster that clients use. */
 interface Asked {
   readonly prng: Prng;
   readonly trace: Trace;
@@ -150,12 +150,15 @@ export class ApiClient {
     return { url: `https://${host}:${apiPort}${path}`, authorityPem, certificatePem, privateKeyPem };
   }
 
-  /** A request with a 5xx answer may have taken effect; one with a 4xx answer has not. */
+  /**
+   * Classifies a response. A request that got a 5xx status may have taken effect; a request that got a 4xx status has
+   * not.
+   */
   #judge({ status, body }: HttpFetchResult): ApiAnswer {
     const outcome: Outcome =
       status >= 200 && status < 300 ? 'ok' : status >= 400 && status < 500 ? 'refused' : 'unknown';
     const parsed: unknown = JSON.parse(new TextDecoder().decode(body));
-    // Status 500 never describes the cluster's state, so it is a mistake of ours.
+    // Status 500 never describes the cluster's state, so it indicates a bug in Kontiki.
     const unexpected = status === 500 || (outcome === 'refused' && ![404, 409, 410, 429].includes(status));
     if (unexpected) {
       const { message = '' } = parsed as { message?: string };

@@ -1,20 +1,20 @@
 /**
- * Virtual time: one queue of events for the whole simulated world, and a Clock per node that
- * sees it through its own offset and drift.
- * Owns: the order of everything that happens. Two events never run at once; events due at the
- * same moment run in the order they were asked for, so a seed gives one history.
+ * Virtual time: one event queue for the whole simulated world, and a Clock per node that adds the node's own offset and
+ * drift.
+ * Owns: the order of all events. Two events never run at once, and events due at the same moment run in the order in
+ * which they were scheduled, so a seed determines one history.
  * Imports: ports, std.
  *
- * The caller's loop is: `world.runNext()`, let all promises settle, again. Promises are settled
- * by the caller because only the embedder has a way to yield to them (test/support/virtual.ts).
+ * The caller loops: call `world.runNext()`, let all promises settle, repeat. The caller settles the promises because
+ * only it has a way to yield to them (test/support/virtual.ts).
  */
 import { assert } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
-/** 2026-01-01T00:00:00Z: where every simulated run begins. */
+/** The wall-clock time at which every simulated run begins: 2026-01-01T00:00:00Z. */
 export const simEpochMs = Date.UTC(2026, 0, 1);
 
-/** A nanosecond: the shortest wait of a timer, as of real ones. */
+/** The shortest wait of a timer: one nanosecond. Real timers also have a minimum. */
 const timerMsMin = 1e-6;
 
 export interface World {
@@ -22,71 +22,79 @@ export interface World {
   readonly epochMs: number;
   /** Milliseconds of virtual time since the start of the run. */
   nowMs(): number;
-  /** Run the next event, advancing time to it; false when nothing is left to happen. */
+  /** Advances time to the next event and runs it. Returns false if no event is left. */
   runNext(): boolean;
-  /** When the next event is due; undefined when none is. */
+  /** Returns the time at which the next event is due; undefined if there is none. */
   nextDueMs(): number | undefined;
-  /** Events that wait, cancelled ones not counted. */
+  /** Returns the number of pending events, excluding cancelled ones. */
   size(): number;
-  /** Returns true if the present turn continues: work for its end still waits, and runs before every other event. */
+  /**
+   * Returns true if the current event-loop turn still has end-of-turn work pending, which runs before any other event.
+   */
   inTurn(): boolean;
-  /** Timers of nodes that have fired so far. */
+  /** The number of node timers that have fired so far. */
   readonly timersFired: number;
-  /** Plans an event that belongs to no node, for network, faults and workloads. */
+  /** Schedules an event that belongs to no node, for the network, faults and workloads. */
   after(delayMs: number, fire: () => void): Timer;
-  /** A node's own view. Defaults: no offset, no drift, monotonic time from 0 at this moment. */
+  /** Creates a node's clock. By default it has no offset and no drift, and its monotonic time starts at 0 now. */
   clock(options?: NodeClockOptions): NodeClock;
 }
 
 export interface NodeClockOptions {
-  /** Added to the wall clock. */
+  /** The offset added to the wall clock. */
   wallOffsetMs?: number;
-  /** How much faster than the world both clocks of the node run, in parts per million; above -1,000,000. */
+  /**
+   * How much faster than world time the node's wall and monotonic clocks run, in parts per million; must be above
+   * -1,000,000.
+   */
   driftPpm?: number;
 }
 
 export interface NodeClock extends Clock {
-  /** Move the wall clock, as an operator or NTP does; monotonic time and timers do not notice. */
+  /** Moves the wall clock, as an operator or NTP does. Monotonic time and timers are unaffected. */
   jumpWall(byMs: number): void;
-  /** Changes by how much both clocks of the node run faster. Timers that are set already keep their time. */
+  /** Changes the drift of the node's wall and monotonic clocks. Timers that are already set keep their due time. */
   setDrift(driftPpm: number): void;
-  /** Monotonic time stops, and with it the timers; the network and the disk keep running. */
+  /** Stops monotonic time and the timers. The network and the disk keep running. */
   freeze(): void;
   readonly isFrozen: boolean;
-  /** After this number of reads of the clock the process stalls for `ms`, in the middle of a turn. */
+  /** Makes the process stall for `ms` in the middle of an event-loop turn, after `looks` more reads of the clock. */
   stallAfter(looks: number, ms: number): void;
-  /** For checkers: the monotonic time without a stall of the present turn. Asking costs nothing, and causes no stall. */
+  /**
+   * For checkers: returns the monotonic time, ignoring any stall in the current turn. This read is not charged and
+   * triggers no stall.
+   */
   turnMs(): number;
   /**
-   * Gives the process other work before each of its turns, for as long as `draw` says. Events that become due meanwhile run after
-   * it, in order. Undefined ends this.
+   * Adds background work before each event-loop turn of the process, for the duration that `draw` returns. Events that
+   * become due meanwhile run afterwards, in order. Pass undefined to remove the load.
    */
   load(draw: (() => number) | undefined): void;
   readonly loaded: boolean;
   /**
-   * Makes the node's own work take time: each read of the clock costs what `costMs` says. Code reads the clock about once for each
-   * object, write or message that it handles, so the cost follows the work, and is the same on every machine. Events that become
-   * due meanwhile wait, in order. Undefined ends this.
+   * Makes the node's own work take time: each read of the clock costs the time that `costMs` returns. Code reads the
+   * clock about once for each object, write or message that it handles, so the cost is proportional to the work and is
+   * the same on every machine. Events that become due meanwhile wait, in order. Pass undefined to stop charging.
    */
   charge(costMs: (() => number) | undefined): void;
   busyMs(): number;
   /** Time resumes where it stopped; timers that became due meanwhile fire now. */
   thaw(): void;
-  /** Runs work of a disk or of another part of the machine after `delayMs` of true time. */
+  /** Runs work of a disk or another part of the machine after `delayMs` of world time. */
   outside(delayMs: number, fire: () => void): void;
-  /** Hold back everything of this node, as SIGSTOP does; time keeps advancing. */
+  /** Suspends all events of this node, as SIGSTOP does. Time keeps advancing. */
   pause(): void;
-  /** Run what became due in the meantime, in order. */
+  /** Ends a pause, and runs the events that became due during it, in order. */
   resume(): void;
   readonly paused: boolean;
-  /** The node has crashed: nothing it asked forever runs. */
+  /** Marks the node as crashed, so that none of its timers ever runs. */
   revoke(): void;
-  /** Something from outside reaches the node: now, after its pause, or never once it has crashed. */
+  /** Delivers an external event to the node: immediately, after its pause, or never if it has crashed. */
   run(fire: () => void): void;
   readonly revoked: boolean;
 }
 
-/** An empty world at time 0. */
+/** Creates an empty world at time 0. */
 export function createWorld(epochMs = simEpochMs): World {
   return new VirtualWorld(epochMs);
 }
@@ -98,7 +106,7 @@ class VirtualWorld implements World {
   readonly #events: Event[] = [];
   /** Work for the end of the present turn, which runs before every other event. */
   #endOfTurn: Event[] = [];
-  /** The index of the next of them. */
+  /** The index of the next event in `#endOfTurn`. */
   #endOfTurnAt = 0;
   timersFired = 0;
   readonly epochMs: number;
@@ -176,7 +184,7 @@ class VirtualWorld implements World {
     return event;
   }
 
-  /** Cancelled events must not advance time: the run would depend on timers nobody waits for. */
+  /** Cancelled events must not advance time, or the run would depend on timers that nothing waits for. */
   #dropCancelled(): void {
     while (this.#events.length > 0 && this.#events[0]?.fire === undefined) {
       popEvent(this.#events);
@@ -195,20 +203,20 @@ class VirtualClock implements NodeClock {
   #revoked = false;
   /** Set during a pause: events that became due meanwhile. */
   #held: (() => void)[] | undefined;
-  /** Except with `freeze`, which is not used in runs with leases. */
+  /** This clock never stops, except through `freeze`, which is not used in runs with leases. */
   readonly neverStops = true;
   /** The number of reads of the clock until the process stalls. */
   #stall: { looks: number; ms: number } | undefined;
   /** The length of the stall in the present turn. */
   #stalledMs = 0;
-  /** Draws the duration of other work. */
+  /** Draws the duration of the background work before a turn. */
   #load: (() => number) | undefined;
-  /** Set during such work: events that became due meanwhile. */
+  /** The events that became due during background work; undefined when there is no such work. */
   #behind: Event[] | undefined;
   #costMs: (() => number) | undefined;
   /** The world's time at which the work that was charged so far ends. */
   #workEndsMs = 0;
-  /** Events that wait for that work. */
+  /** The events that wait for the charged work to end. */
   readonly #backlog: Event[] = [];
   #busyMs = 0;
   /** Set while the clock is frozen: timers that became due meanwhile. */
@@ -260,7 +268,7 @@ class VirtualClock implements NodeClock {
     return this.#busyMs;
   }
 
-  /** The world's time as this node has it: within a turn, the node is ahead by the work of that turn. */
+  /** The world time as seen by this node. Within a turn, the node is ahead by the work charged in that turn. */
   get #nowMs(): number {
     return Math.max(this.#world.nowMs(), this.#workEndsMs);
   }
@@ -269,13 +277,14 @@ class VirtualClock implements NodeClock {
     return this.#nowMs - this.#world.nowMs();
   }
 
-  /** Whole milliseconds, as the real wall clock gives. */
+  /** Returns whole milliseconds, like the real wall clock. */
   wallMs(): number {
     return Math.floor(this.#wallOffsetMs + this.monotonicMs());
   }
 
   after(delayMs: number, fire: () => void): Timer {
-    // The rest of a wait may round to zero, and a timer that is set again for it would never reach its time.
+    // The remaining wait may round to zero, and a timer that is set again for that wait would then never reach its due
+    // time.
     const waitMs = delayMs > 0 ? Math.max(timerMsMin, delayMs / this.#rate) : 0;
     const event = this.#world.at(this.#aheadMs + waitMs, fire, this);
     event.isTimer = true;
@@ -331,7 +340,10 @@ class VirtualClock implements NodeClock {
     this.#stall = { looks, ms };
   }
 
-  /** Lets time pass in the middle of a turn. The rest of the turn runs later, and the world notices the delay only then. */
+  /**
+   * Lets time pass in the middle of a turn. The rest of the turn runs at the later time, and the world sees the delay
+   * only afterwards.
+   */
   #standStill(ms: number): void {
     this.#stall = undefined;
     if (this.#frozen !== undefined || this.#held !== undefined) return;
@@ -375,7 +387,7 @@ class VirtualClock implements NodeClock {
     else this.#world.at(0, fire, this);
   }
 
-  /** Takes an event of this node that is due. While it is held back, it can still be cancelled. */
+  /** Accepts a due event of this node. The event can still be cancelled while it is held back. */
   take(event: Event): void {
     if (this.#aheadMs === 0 && (event.isNext || this.#backlog.length === 0)) this.#takeNow(event);
     else if (this.#backlog.push(event) === 1) this.#drainLater();
@@ -385,7 +397,7 @@ class VirtualClock implements NodeClock {
     return this.#aheadMs > 0 || this.#backlog.length > 0;
   }
 
-  /** One event at a time, since the work of each delays the next. */
+  /** Runs the backlog one event at a time, because the work of each event delays the next. */
   #drainLater(): void {
     const drain = (): void => {
       const event = this.#aheadMs > 0 ? undefined : this.#backlog.shift();
@@ -432,19 +444,19 @@ class VirtualClock implements NodeClock {
   }
 }
 
-/** The events of the simulated world in the order of their times. */
+/** A scheduled event of the simulated world. Events run in the order of their due times. */
 class Event implements Timer {
   readonly dueMs: number;
   readonly sequence: number;
-  /** Undefined once it has run or is cancelled. */
+  /** The callback; undefined once the event has run or been cancelled. */
   fire: (() => void) | undefined;
   /** The clock of the event's node; undefined for events of the world. */
   readonly clock: VirtualClock | undefined;
   /** True for timers, which a frozen clock holds back. */
   isTimer = false;
-  /** True for events that other work does not delay: the end of a turn, and events that have waited already. */
+  /** True for events that background work does not delay: end-of-turn work, and events that have already waited. */
   isNext = false;
-  /** True if the event counts among those for which the world waits. */
+  /** True while the event counts as pending in the world. */
   queued = true;
   readonly #world: VirtualWorld;
 
@@ -478,7 +490,7 @@ function isBefore(a: Event, b: Event): boolean {
   return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.sequence < b.sequence);
 }
 
-/** A binary heap, the next event at 0. */
+/** Adds an event to the binary heap, which has the next event at index 0. */
 function pushEvent(heap: Event[], event: Event): void {
   let at = heap.push(event) - 1;
   while (at > 0) {

@@ -1,9 +1,10 @@
 /**
- * Whole nodes (src/node/node.ts) on simulated ports, in one process and virtual time. Node 1
- * makes the cluster, the others join it by the path that real nodes take.
- * Owns: the life of each node's processes.
+ * A simulated cluster: complete nodes (src/node/node.ts) on simulated ports, in one process and in virtual time. Node 1
+ * creates the cluster, and the others join it exactly as real nodes do.
+ * Owns: the lifecycle of each node's processes.
  * Imports: ports, std, node, raft, replica's types.
- * Read next: node.ts (a machine), state-checks.ts (checks after every event), workload.ts (clients), faults.ts (what goes wrong), run.ts (a whole run of a seed).
+ * Read next: node.ts (a machine), state-checks.ts (checks after every event), workload.ts (clients), faults.ts (fault
+ * injection), run.ts (a complete run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
@@ -43,27 +44,27 @@ import {
 import { StateChecks, createTrace, type Trace } from './state-checks.ts';
 import { createSimVolumes } from './volumes.ts';
 
-/** A process that ended by itself is started again after this, as a supervisor does. */
+/** The delay before a process that exited by itself is restarted, as a supervisor would restart it. */
 const restartMs = 500;
 const filePollMs = 20;
-/** Errors that JavaScript throws for mistakes in a program, never for faults of the world. */
+/** Matches the errors that JavaScript throws for programming bugs, and never for injected faults. */
 const mistake =
   /Cannot (access|read|set|destructure|convert)|is not (a function|iterable|defined|a constructor)|Assertion/;
 
-/** What clusters of one world share, so that they can reach each other. */
+/** The infrastructure that the clusters of one world share, so that they can reach each other. */
 export interface SimGround {
   readonly world: World;
   readonly network: SimNetwork;
   readonly http: SimHttp;
   readonly trace: Trace;
-  /** Run after every event, whichever cluster waits for it. */
+  /** Callbacks that run after every event, regardless of which cluster is driving the world. */
   readonly afterEvent: (() => void)[];
 }
 
 export interface SimClusterOptions {
   seed: number;
   nodes: number;
-  /** Default: a world of its own. */
+  /** The shared infrastructure; by default the cluster gets its own world. */
   ground?: SimGround;
   /** The first three bytes of the nodes' addresses; default: 10.0.0. */
   subnet?: string;
@@ -74,25 +75,29 @@ export interface SimClusterOptions {
   mutations?: readonly ReplicaMutation[];
   replica?: Partial<ReplicaSettings>;
   controllers?: NodeOptions['controllers'];
-  /** Runs scheduling policies of users. */
+  /** Runs user-defined scheduling policies. */
   policies?: Policies | undefined;
-  /** The companion processes of a node, from its other ports; default: it can start none. */
+  /**
+   * Creates the helper-process port of a node from its other ports. By default a node cannot start helper processes.
+   */
   companionsOf?: (name: string, ports: Ports & { clock: NodeClock }) => Companions;
-  /** Called when a policy fails. That is no mistake of the cluster, which continues with the built-in rules. */
+  /**
+   * Called when a scheduling policy fails. That is not a bug in the cluster, which falls back to the built-in rules.
+   */
   onPolicyFault?: (why: string) => void;
   /** How far the nodes' clocks differ. Default: not at all. */
   clocks?: { wallOffsetMs: number; driftPpm: number };
-  /** The number of nodes that do not join in `up`, but when they are started. */
+  /** The number of nodes that join only when they are started explicitly, rather than in `up`. */
   late?: number;
   /** Further machines whose nodes are agents (`a1`, `a2`, …). They join in `up`. */
   agents?: number;
   /** Names of the nodes; default: n1, n2 … */
   names?: readonly string[];
-  /** The wall clock at the start; default: always the same. */
+  /** The wall-clock time at the start; by default it is the same in every run. */
   epochMs?: number;
   /** The machine of a node; default: 8 processors and 16 GiB. */
   machineOf?: (name: string) => { cpuMillis: number; memoryBytes: number } | undefined;
-  /** Seals and opens what the state of a real cluster holds; default: simulated. */
+  /** Encrypts and decrypts values, for use with the state of a real cluster; by default encryption is simulated. */
   sealing?: Pick<Crypto, 'seal' | 'open'>;
 }
 
@@ -100,24 +105,27 @@ export interface SimCluster extends Stage<Promise<boolean>> {
   readonly prng: Prng;
   readonly network: SimNetwork;
   readonly trace: Trace;
-  /** The servers. */
+  /** The server nodes. */
   readonly nodes: readonly SimNode[];
   readonly agents: readonly SimNode[];
-  /** Terms that had a leader. */
+  /** The leader of each term that had one. */
   readonly leaders: ReadonlyMap<number, string>;
   readonly events: number;
-  /** How often each rare situation was met. */
+  /** How often each rare situation has occurred, keyed by its name. */
   readonly marks: ReadonlyMap<string, number>;
   /** Checks that run after every event and report violations. */
   readonly checks: (() => void)[];
   node(name: string): SimNode;
-  /** Bootstrap and join. Resolves when every node votes or stands by and is ready. */
+  /** Bootstraps the cluster and joins the nodes. Resolves when every node is ready and is a voter or learner. */
   up(): Promise<void>;
   start(name: string): void;
-  /** Adds a machine with this disk and with the settings of the disk's node. */
+  /** Adds a cloned machine that has the given disk and the settings of the node `name`. */
   clone(name: string, medium: DiskMedium | undefined): SimNode;
   crash(name: string, kind: 'power' | 'process'): void;
-  /** From now on the work of the servers takes time: `stepMs` for each step (see `NodeClock.charge`). With 0 it is free again. */
+  /**
+   * Makes the servers' work take virtual time from now on: `stepMs` for each step (see `NodeClock.charge`). Pass 0 to
+   * stop charging.
+   */
   chargeWork(stepMs: number): void;
   /** A client outside of the cluster, with the administrator's certificate. */
   client(name: string): AdminClient;
@@ -160,7 +168,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
   #admin: AdminFile | undefined;
   #events = 0;
   #stepMs = 0;
-  /** False between events: what checkers and tests ask of a node costs it nothing. */
+  /** False between events, so that calls from checkers and tests are not charged to a node. */
   #isInEvent = false;
 
   constructor(options: SimClusterOptions) {
@@ -203,16 +211,17 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       agent.config.join = { server: `https://${first.host}:${apiPort}`, token: token.trim() };
       this.start(agent.name);
     }
-    // Looked at after every event: the status of a node costs much more than the members that it knows, and that of a replica, too.
+    // This predicate runs after every event, so it checks the membership first, which is much cheaper than the status
+    // of a node or replica.
     const ready = (): boolean => this.#allVote(early) && [...early, ...this.agents].every((node) => isReady(node));
     if (!(await this.until(ready, 30_000)))
       throw new Fault('SIM_UP', `the cluster did not come up:\n${this.#describe()}`, 'never');
   }
 
-  /** Returns true if every node knows that the final number of members votes. */
+  /** Returns true if every node's configuration has the final number of voters. */
   #allVote(early: readonly SimNode[]): boolean {
     const count = early.length;
-    // As cluster/voters.ts decides: an odd number from three on, at most five.
+    // The same rule as in cluster/voters.ts: from three nodes on, an odd number of voters, at most five.
     const wanted = count <= 3 ? count : Math.min(5, count % 2 === 0 ? count - 1 : count);
     return early.every(({ process }) => {
       const replica = process?.node.inspect();
@@ -320,7 +329,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     return process;
   }
 
-  /** The process ends itself; a supervisor starts it again. */
+  /** Handles a process that exits by itself, and restarts it as a supervisor would. */
   #ended(node: SimNode, process: Incarnation, why: string): void {
     if (process.stage === 'dead') return;
     node.fatals.push(why);
@@ -366,7 +375,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       more = this.world.runNext();
       await this.#options.settle();
     } catch (error) {
-      // An assertion of some node failed: the process would have ended with it.
+      // An assertion failed in a node, which would have crashed a real process.
       this.report({ kind: 'consensus', message: (error instanceof Error && error.stack) || messageOf(error) });
       return true;
     } finally {
@@ -389,7 +398,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     while (await turn());
   }
 
-  /** Finds mistakes of ours that were caught and appear only in the log. */
+  /** Detects bugs whose exceptions were caught and so appear only in the log. */
   #checkLine(name: string, { subsystem, level, message, fields }: LogLine): void {
     if (subsystem === 'policy') {
       if (level === 'warn') this.#options.onPolicyFault?.(String(fields['error']));
@@ -410,7 +419,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       const file = await disk.open(path);
       text = new TextDecoder().decode(await file.read(0, await file.size()));
     };
-    // A disk that crashes meanwhile never answers, so each attempt reopens the file.
+    // A disk that crashes meanwhile never responds, so each attempt reopens the file.
     const look = (): void => {
       if (text !== undefined) return;
       const disk = node.process?.disk;

@@ -1,5 +1,5 @@
 /**
- * Connections between places of the simulated world, and the fabric that makes them: items in order, delays, buffers,
+ * Connections between simulated hosts, and the fabric that creates them. Models ordered delivery, delays, buffers,
  * timeouts, resets and partitions.
  */
 import { Fault } from '#src/base/fault.ts';
@@ -7,16 +7,21 @@ import type { Timer } from '#src/base/ports/clock.ts';
 import type { NodeClock, World } from './clock.ts';
 import type { Prng } from './random.ts';
 
-/** How long a sender waits for a way that is cut, or a place that is gone, before its connection breaks. */
+/** How long a sender waits on a cut link or an unreachable host before its connection breaks. */
 const sendTimeoutMs = 20_000;
-/** The same for a connection that the other side no longer knows: Linux' tcp_retries2 takes about this long. */
+/**
+ * The send timeout for a half-open connection, which the peer has forgotten. Linux's tcp_retries2 takes about this
+ * long.
+ */
 const halfOpenTimeoutMs = 924_000;
-/** 1 Gbit/s. */
+/** The link bandwidth: 1 Gbit/s. */
 const bytesPerMs = 125_000;
 /** The size of the kernel's send buffer in bytes. */
 const kernelBytes = 256 * 1024;
 
-/** Opens a connection, and returns the end at `from`. `stalled` has the directions whose items wait for a way to open. */
+/**
+ * Opens a connection and returns its end at `from`. `stalled` collects the pipes whose items wait for a cut to heal.
+ */
 function joinPlaces(fabric: Fabric, from: Place, { to, stalled }: { to: Place; stalled: Set<Pipe> }): End {
   const there = new Pipe(fabric, from, to, stalled);
   const back = new Pipe(fabric, to, from, stalled);
@@ -33,7 +38,7 @@ function joinPlaces(fabric: Fabric, from: Place, { to, stalled }: { to: Place; s
 
 interface Item {
   item: unknown;
-  /** On the last item: the reason for the end of the connection. */
+  /** The reason why the connection closed; set only on the last item. */
   end: string | undefined;
   bytes: number;
   dueMs: number;
@@ -50,7 +55,7 @@ class Pipe {
   #lastDueMs = 0;
   #wireFreeMs = 0;
   buffered = 0;
-  /** The other side has forgotten the connection, and items are lost silently. */
+  /** True if the peer has forgotten the connection, so that items are lost silently. */
   isLost = false;
   #moving = false;
   #timeout: Timer | undefined;
@@ -137,7 +142,8 @@ class Pipe {
     if (forMs === undefined) return;
     const { world } = this.#fabric;
     this.#timeout ??= world.after(forMs, () => {
-      // A place that has restarted after a power cut does not know this connection. Otherwise the sender's timeout ends it.
+      // A host that restarted after a power cut does not know this connection. Otherwise the sender's timeout closes
+      // it.
       this.drop();
       this.#reset();
     });
@@ -228,7 +234,7 @@ class ConnectionEnd implements End {
   }
 }
 
-/** The delay in one direction: `minMs`, some jitter, and now and then much more. */
+/** The latency of a link in one direction: `minMs`, some jitter, and occasionally much more. */
 export interface Quality {
   minMs: number;
   jitterMs: number;
@@ -245,14 +251,17 @@ const firstEphemeralPort = 32_768;
 export interface Place {
   readonly name: string;
   readonly clock: NodeClock;
-  /** `silent`: its power is gone and no peer notices. `gone`: its kernel answers that nothing listens. */
+  /**
+   * `silent`: the host has lost power and peers are not notified. `gone`: the process has exited and the kernel refuses
+   * connections.
+   */
   state: 'up' | 'gone' | 'silent';
   readonly ends: Set<End>;
 }
 
 export type BindError = 'no such address' | 'no permission';
 
-/** The listener's reply to a caller: an answer, or the fault that the caller gets. */
+/** The listener's response to a caller: either an answer or the fault with which the caller is rejected. */
 export type Verdict = { answer: unknown } | { refused: Fault };
 
 export interface Listener {
@@ -263,32 +272,33 @@ export interface Listener {
   close(): void;
 }
 
-/** One end of a connection. Items are delivered in the turn of the other place. */
+/** One end of a connection. Items are delivered in an event-loop turn of the receiving host. */
 export interface End {
   readonly place: Place;
   readonly remote: Place;
   send(item: unknown, bytes: number): void;
-  /** Sent and not yet taken by the kernel. */
+  /** Returns the bytes that were sent but not yet accepted by the kernel. */
   bufferedBytes(): number;
-  /** Sets the only handler; earlier items wait for it. */
+  /** Sets the only item handler. Items that arrive earlier are queued until it is set. */
   onItem(handle: (item: unknown) => void): void;
   onClose(handle: (reason: string) => void): void;
   /** Called after an item has left the buffer. */
   onTaken(handle: () => void): void;
-  /** Items that were sent before still arrive; then the other side learns of the end. */
+  /** Closes the connection. Items that were already sent still arrive before the peer sees the close. */
   close(reason: string): void;
   /** The other end of the connection. */
   readonly other: End;
-  /** This side loses the connection and the other side is not notified: its items are lost. */
+  /** Drops the connection on this side without notifying the peer, whose items are then lost. */
   forget(): void;
-  /** A byte changes on its way: TLS ends the connection on both sides, and items under way are lost. */
+  /** Simulates a corrupted byte: TLS closes the connection on both sides, and items in flight are lost. */
   spoil(): void;
 }
 
 /**
- * Connections between places of the simulated world: what TCP gives, no more. Bytes arrive in order or the connection breaks; a
- * cut holds them back until it heals or the connection times out.
- * Owns: places, listeners, latency, partitions. Imports: ports, std.
+ * The network between simulated hosts, with exactly the guarantees of TCP. Bytes arrive in order or the connection
+ * breaks; a cut holds them back until it heals or the connection times out.
+ * Owns: hosts, listeners, latency, partitions.
+ * Imports: ports, std.
  */
 export class Fabric {
   readonly world: World;
@@ -300,11 +310,14 @@ export class Fabric {
   readonly #places = new Map<string, Place>();
   readonly #listeners = new Map<string, Listener[]>();
   readonly #stalled = new Set<Pipe>();
-  /** Which place has a host address: a place without a listener refuses, one without power is silent. */
+  /**
+   * The host that owns each address. A host without a listener refuses connections, and a host without power does not
+   * respond.
+   */
   readonly #homes = new Map<string, Place>();
   #nextPort = firstEphemeralPort;
   quality: Quality = lanQuality;
-  /** Hosts on which nobody can listen: the machine lacks the address, or the process the privilege. */
+  /** Addresses that cannot be listened on, because the machine lacks the address or the process lacks the privilege. */
   readonly unbindable = new Map<string, BindError>();
   /** Called for every item that is sent. */
   observe: (sent: { from: string; to: string; bytes: number }) => void = () => undefined;
@@ -316,7 +329,10 @@ export class Fabric {
     this.#prng = prng;
   }
 
-  /** A new incarnation; connections and listeners of the one before it are answered with a reset. */
+  /**
+   * Registers a new incarnation of a host. The connections and listeners of the previous incarnation respond with a
+   * reset.
+   */
   enter(name: string, clock: NodeClock, host?: string): Place {
     const before = this.#places.get(name);
     const place: Place = { name, clock, state: 'up', ends: new Set() };
@@ -333,7 +349,10 @@ export class Fabric {
     return this.#places.get(name);
   }
 
-  /** `process`: the kernel closes what the process had. `power`: silence. */
+  /**
+   * Crashes a host. With `process`, the kernel closes the process's sockets. With `power`, the host just stops
+   * responding.
+   */
   crash(name: string, kind: 'power' | 'process'): void {
     const place = this.#places.get(name);
     if (!place || place.state !== 'up') return;
@@ -345,7 +364,7 @@ export class Fabric {
     }
     if (kind === 'process') for (const end of place.ends) end.close('the connection broke');
     place.ends.clear();
-    // Items that a cut held back were in this machine's memory.
+    // Items held back by a cut were in this machine's memory, so a power cut loses them.
     if (kind === 'power') for (const pipe of this.#stalled) if (pipe.from === place) pipe.drop();
   }
 
@@ -378,12 +397,12 @@ export class Fabric {
     return this.#unread.size > 0 && this.#unread.has(`${from}>${to}`);
   }
 
-  /** Open connections of this place with other places. */
+  /** Returns this host's open connections to other hosts. */
   endsOf(name: string): End[] {
     return [...(this.#places.get(name)?.ends ?? [])].filter((end) => end.remote !== end.place);
   }
 
-  /** New connections from other places are refused; those that are open stay. */
+  /** Makes the host refuse new connections from other hosts. Open connections are unaffected. */
   setRefusing(name: string, refusing: boolean): void {
     if (refusing) this.#refusing.add(name);
     else this.#refusing.delete(name);
@@ -397,7 +416,7 @@ export class Fabric {
     return this.#cut.size > 0 && this.#cut.has(`${from}>${to}`);
   }
 
-  /** Sets the quality in both directions between two places; undefined restores the general one. */
+  /** Sets the latency in both directions between two hosts; undefined restores the default. */
   setQuality(a: string, b: string, quality: Quality | undefined): void {
     for (const way of [`${a}>${b}`, `${b}>${a}`]) {
       if (quality) this.#qualities.set(way, quality);
@@ -413,7 +432,7 @@ export class Fabric {
     return minMs + draw * jitterMs + slow;
   }
 
-  /** Returns undefined when the address is in use. Each place has loopback addresses of its own. */
+  /** Starts listening, or returns undefined if the address is in use. Each host has its own loopback addresses. */
   listen(
     place: Place,
     options: { host: string; port: number; shared?: boolean; accept: Listener['accept'] },
@@ -437,8 +456,8 @@ export class Fabric {
   }
 
   /**
-   * Opens a connection. The listener gets `hello`, and its answer is returned. Faults: FABRIC_REFUSED, FABRIC_TIMEOUT, and what
-   * the listener refuses with.
+   * Opens a connection. The listener receives `hello`, and its answer is returned. Faults: FABRIC_REFUSED,
+   * FABRIC_TIMEOUT, and the fault with which the listener rejects the caller.
    */
   connect(from: Place, call: Call): Promise<{ end: End; answer: unknown }> {
     const { host, port, timeoutMs } = call;

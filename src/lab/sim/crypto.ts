@@ -1,7 +1,7 @@
 /**
- * Certificates and sealing for simulated clusters: the same answers as the real Crypto, from a
- * seed and at once. Nothing here is secret; a signature is a hash over the signer's public key,
- * enough to notice another issuer, another subject, wrong dates or changed bytes.
+ * Certificates and encryption for simulated clusters. Behaves like the real Crypto, but is seeded and instantaneous.
+ * Nothing here is secret: a signature is a hash over the signer's public key, which is enough to detect a different
+ * issuer or subject, wrong dates or changed bytes.
  * Imports: ports, std.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -133,7 +133,7 @@ function isSignature(publicKeyPem: string, bytes: Uint8Array, signature: Uint8Ar
     const publicKey = isCertificate ? parse(publicKeyPem).body.publicKey : contentOf('PUBLIC KEY', publicKeyPem);
     return toHex(signatureOf(publicKey, bytes)) === toHex(signature);
   } catch {
-    // A text that is no key cannot have signed anything.
+    // A text that is not a key cannot have signed anything.
     return false;
   }
 }
@@ -178,13 +178,13 @@ interface Parsed {
   body: Body;
   text: string;
   signature: string;
-  /** Made when it is first asked for. */
+  /** The fingerprint, computed on first use. */
   fingerprint?: string;
-  /** The public key that was found to have signed it. */
+  /** The public key that was verified to have signed this certificate. */
   signer?: string;
 }
 
-/** Certificates are read at every connection, and a cluster has few. */
+/** A cache of parsed certificates. They are read for every connection, and a cluster has only a few. */
 const parsed = new BoundedCache<string, Parsed>({ bytesMax: 4 * MIB });
 
 function parse(certificatePem: string): Parsed {
@@ -224,8 +224,8 @@ export function describeCertificate(certificatePem: string): CertificateFacts {
 }
 
 /**
- * Returns true if an authority in `authorityPem` has signed the certificate, and both are valid now. Behind the certificate there
- * may be those of authorities that lead to a trusted one.
+ * Returns true if an authority in `authorityPem` signed the certificate and both are valid at `atMs`. The certificate
+ * may be followed by intermediate certificates that lead to a trusted authority.
  */
 export function verifyCertificate(certificatePem: string, authorityPem: string, atMs: number): boolean {
   const [own = '', ...between] = pemsIn(certificatePem);
@@ -247,7 +247,7 @@ function isSignedBy(certificatePem: string, authorityPem: string, atMs: number):
       inDates(authority)
     );
   } catch {
-    // A peer may send anything. A text that is no certificate is not verified.
+    // A peer may send anything. A text that is not a certificate fails verification.
     return false;
   }
 }
@@ -259,12 +259,12 @@ function hasSigned(publicKey: string, certificate: Parsed): boolean {
   return true;
 }
 
-/** Returns true if the private key is the one of the certificate. */
+/** Returns true if the private key matches the certificate. */
 export function holdsKey(certificatePem: string, privateKeyPem: string): boolean {
   try {
     return parse(certificatePem).body.publicKey === publicOf(privateKeyPem);
   } catch {
-    // A text that is no certificate or no key matches nothing.
+    // A text that is not a certificate or not a key matches nothing.
     return false;
   }
 }

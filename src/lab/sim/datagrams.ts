@@ -1,4 +1,7 @@
-/** Datagrams between the machines of the simulator: none is lost, each takes a moment, and a listener dies with its process. */
+/**
+ * Datagrams between simulated machines. They are never lost, each has a short delay, and a listener is closed when its
+ * process dies.
+ */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DatagramClient, Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
@@ -16,7 +19,7 @@ interface Listener {
 /** Listeners by address, shared by the machines that see the same addresses. */
 export interface SimDatagramNet {
   listeners: Map<string, Listener[]>;
-  /** Hosts on which nobody can listen. */
+  /** Addresses that cannot be listened on, with the error to report. */
   unbindable: Map<string, BindError>;
   asked: number;
 }

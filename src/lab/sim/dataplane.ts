@@ -1,4 +1,4 @@
-/** The data plane of the simulator: remembers its rules. The first node that asks owns it. */
+/** The simulator's data plane, which only records its rules. The first node that requests it becomes its owner. */
 import { assert, Fault } from '#src/base/fault.ts';
 import type {
   DATAPLANE_FAILURES,
@@ -9,7 +9,7 @@ import type {
   TestResult,
 } from '#src/base/ports/dataplane.ts';
 
-/** Shared by the nodes of one simulated host. */
+/** The data plane state that the nodes of one simulated host share. */
 export interface SimDataplaneHost {
   owner: object | undefined;
   waiting: { who: object; take: () => void }[];
@@ -17,7 +17,7 @@ export interface SimDataplaneHost {
   pods: Map<string, PodAttachment>;
   /** Addresses that this host answers for. */
   announced: readonly string[];
-  /** Why no connection of a Pod passes on this host; undefined if they do. */
+  /** The reason why Pod connections fail on this host; undefined if they work. */
   failure?: string | undefined;
   /** While set, this operation fails with this code. */
   refusal?: (typeof DATAPLANE_FAILURES)[number] | undefined;
@@ -28,7 +28,7 @@ export function createSimDataplaneHost(): SimDataplaneHost {
 }
 
 export interface SimDataplane extends Dataplane {
-  /** The process was killed: the kernel frees its lock, and the rules stay. */
+  /** Simulates a killed process: the kernel releases its lock, and the rules remain. */
   crash(): void;
 }
 

@@ -1,7 +1,8 @@
 /**
- * A disk in memory that fails the way disks do, from a seed: see ports/disk.ts for what a crash
- * may do. `crash` gives the medium for the next incarnation of the node.
- * Owns: delays, injected faults, revocation. Imports: ports, std.
+ * An in-memory disk that fails like a real disk, driven by a seed. See ports/disk.ts for what a crash may do. `crash`
+ * returns the medium for the node's next incarnation.
+ * Owns: delays, injected faults, revocation.
+ * Imports: ports, std.
  * Read next: inode.ts (bytes of a file).
  */
 import type { Disk, DiskFile, RunningHash } from '#src/base/ports/disk.ts';
@@ -10,28 +11,33 @@ import type { NodeClock } from './clock.ts';
 import { Inode, type Change } from './inode.ts';
 import type { Prng } from './random.ts';
 
-/** The content that survives on the platter and, if only the process has died, in the kernel. */
+/**
+ * The content that survives a crash: what is on the platter and, if only the process died, what is in the kernel's
+ * cache.
+ */
 export interface DiskMedium {
   readonly names: DiskNames;
 }
 
 export interface DiskFaults {
-  /** The disk is full: every write or creation that needs space fails with DISK_FULL. */
+  /** If true, the disk is full: every write or creation that needs space fails with DISK_FULL. */
   full: boolean;
-  /** The number of following syncs that fail with DISK_IO. Their data is then lost without another error. */
+  /** The number of upcoming syncs that fail with DISK_IO. Their data is then lost without any further error. */
   failSyncs: number;
   failWrites: number;
-  /** The number of following opens that fail with DISK_IO, as when the process has too many open files. */
+  /** The number of upcoming opens that fail with DISK_IO, as when the process has too many open files. */
   failOpens: number;
-  /** The kernel has remounted the file system read-only: no file can be opened or written (DISK_PERMISSION). */
+  /**
+   * If true, the kernel has remounted the file system read-only: no file can be opened or written (DISK_PERMISSION).
+   */
   readOnly: boolean;
-  /** Added to every sync: the slow or, with Infinity, the hung disk. */
+  /** An extra delay for every sync, which simulates a slow disk or, with Infinity, a hung disk. */
   syncDelayMs: number;
   /** The number of bytes by which files may still grow before the disk is full. */
   spaceBytes: number;
-  /** `onCrash` is called after this number of beginnings and ends of calls; 0: never. */
+  /** A countdown of call starts and call ends, after which `onCrash` is called; 0 means never. */
   crashInCalls: number;
-  /** Syncs are acknowledged, but their data stays in the disk's own memory and is not durable. */
+  /** If true, syncs are acknowledged, but their data stays in the disk's volatile cache. */
   lies: boolean;
 }
 
@@ -40,13 +46,13 @@ export interface SimDiskOptions {
   prng: Prng;
   /** The medium that the previous incarnation left. Default: an empty disk. */
   medium?: DiskMedium;
-  /** Default: 1 TiB. */
+  /** The capacity of the disk; 1 TiB by default. */
   capacityBytes?: number;
-  /** Virtual time each kind of call takes. Defaults: 0.02, 0.02, 0.5. */
+  /** The virtual time that a read, a write and a sync take. The defaults are 0.02, 0.02 and 0.5 ms. */
   readMs?: number;
   writeMs?: number;
   syncMs?: number;
-  /** A faster SHA-256 than ours. */
+  /** An optional SHA-256 implementation that is faster than the project's own. */
   sha256?: (() => RunningHash) | undefined;
   /** Called when the node has to crash in the middle of a call to its disk (`crashInCalls`). */
   onCrash?: () => void;
@@ -54,20 +60,23 @@ export interface SimDiskOptions {
 
 export interface SimDisk extends Disk {
   readonly faults: DiskFaults;
-  /** Calls that have ended so far. */
+  /** The number of calls that have completed. */
   readonly completions: number;
-  /** Damage at rest: invert a bit of a file. */
+  /** Corrupts data at rest by inverting one bit of a file. */
   flipBit(path: string, offset: number, bit?: number): void;
-  /** Damage at rest: the 4096 bytes around `offset` cannot be read before they are rewritten. */
+  /** Makes the 4096-byte page at `offset` unreadable until it is rewritten. */
   loseSector(path: string, offset: number): void;
   /**
-   * The node ends here: no call of it, pending or future, ever completes. `power` loses what was
-   * not synced, by the seed; `process` (kill -9) keeps what the kernel was given, still not synced.
+   * Crashes the node: none of its pending or future calls ever completes. `power` loses unsynced data as the seed
+   * decides; `process` (kill -9) keeps what the kernel had accepted, still unsynced.
    */
   crash(kind?: 'power' | 'process'): DiskMedium;
-  /** A disk that acknowledged syncs too early writes all of its data now. */
+  /** Makes all data durable now, for a disk that has been acknowledging syncs without performing them. */
   flush(): void;
-  /** The content that a power cut at this moment would leave, drawn by a generator of its own. This disk keeps running. */
+  /**
+   * Returns the content that a power cut at this moment would leave, drawn from a separate generator. This disk keeps
+   * running.
+   */
   afterPowerCut(prng: Prng): DiskMedium;
 }
 
@@ -197,7 +206,7 @@ class MemoryDisk implements SimDisk {
   crash(kind: 'power' | 'process' = 'power'): DiskMedium {
     assert(!this.#crashed, 'this disk has crashed before');
     this.#crashed = true;
-    // A disk that acknowledged syncs too early usually loses all of its memory.
+    // A disk that fakes its syncs usually loses its whole cache.
     const losesAll = this.faults.lies && this.#prng.chance(loseAllChance);
     if (kind === 'power') return { names: this.#names.afterPowerCut(this.#prng, losesAll) };
     for (const inode of this.#names.inodes()) inode.afterProcessDeath(this.#prng);
@@ -236,7 +245,10 @@ class MemoryDisk implements SimDisk {
     return this.#begin(path, inode, { kind: 'write', offset, bytes, done: false });
   }
 
-  /** A change counts as begun when it is asked for: a crash while it is in flight may keep parts of it. */
+  /**
+   * Starts a change. It counts as begun as soon as it is requested, because a crash while it is in flight may keep
+   * parts of it.
+   */
   #begin(path: string, inode: Inode, change: Change): Promise<void> {
     if (this.#crashed) return never();
     if (this.faults.readOnly)
@@ -279,7 +291,7 @@ class MemoryDisk implements SimDisk {
         this.completions += 1;
         try {
           const value = effect();
-          // The call is done, but the node may crash before it learns that.
+          // The call has taken effect, but the node may crash before it sees the result.
           this.#mayCrash();
           if (!this.#crashed) resolve(value);
         } catch (error) {
@@ -359,8 +371,8 @@ interface Tree {
 }
 
 /**
- * The directory tree of a simulated disk. A journal, as in ext4 or XFS: changes of names become
- * durable in order; after a power cut a prefix of those not yet synced survives.
+ * The directory tree of a simulated disk. It is journaled as in ext4 or XFS: name changes become durable in order, and
+ * after a power cut a prefix of the unsynced changes survives.
  * Imports: ./inode.ts, ./random.ts.
  */
 class DiskNames {
@@ -406,13 +418,13 @@ class DiskNames {
     this.#journal = this.#journal.filter((change) => !covered.has(change));
   }
 
-  /** Makes all finished changes durable, names and bytes. */
+  /** Makes all completed changes to names and file contents durable. */
   flush(): void {
     for (const inode of this.inodes()) inode.finishSync(inode.syncable());
     this.finishSync(new Set(this.#journal));
   }
 
-  /** With `losesAll` everything that was not synced is lost. */
+  /** Returns the tree that survives a power cut. With `losesAll`, everything that was not synced is lost. */
   afterPowerCut(prng: Prng, losesAll = false): DiskNames {
     const files = new Map(this.#durable.files);
     const tree: Tree = { files, directories: new Set(this.#durable.directories) };

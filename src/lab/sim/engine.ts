@@ -1,8 +1,10 @@
 /**
- * The engine of every simulated run. A run is a world that advances by single events (Stage), what happens in it again and again (Rounds),
- * what breaks in it (Faults), and a story: what is done one after the other, and what must become true in which time. Everything is drawn from
- * the seed, and the first violation ends the story. A run that fails is made smaller (smallest).
- * Read next: run.ts, consensus/run.ts, federation/run.ts, sites/run.ts, volumes/run.ts: a world each.
+ * The engine of every simulated run. A run consists of a world that advances one event at a time (`SimRunner`),
+ * recurring actions (`RecurringAction`), injected faults (`FaultScheduler`), and a scenario: a sequence of actions and
+ * of conditions that must become true within a time limit. Everything is drawn from the seed, and the first violation
+ * ends the scenario. A failing run is then shrunk (`shrinkFailingCase`).
+ * Read next: run.ts, consensus/run.ts, federation/run.ts, sites/run.ts, volumes/run.ts, each of which defines one
+ * world.
  */
 import type { RunningHash } from '#src/base/ports/disk.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -22,31 +24,33 @@ export interface SimHost {
 }
 
 const VIOLATIONS_MAX = 20;
-/** More events at one moment mean an endless loop. */
+/** The maximum number of events at one instant. Exceeding it indicates an endless loop. */
 const TURNS_AT_ONCE_MAX = 300_000;
-/** Ends a story whose run has shown a violation. */
+/** Thrown to abort a scenario after a violation. */
 const OVER = new Error('the run is over');
 
-/** A world that is played. `Turn` is a promise where only the real event loop settles all promises. */
+/**
+ * Drives a simulated world. `Turn` is a promise for worlds in which only the real event loop can settle all promises.
+ */
 export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
   abstract readonly world: World;
   readonly violations: Violation[] = [];
-  /** True if the timers of `until` stay: recorded cases count them among their events. */
+  /** True if the timers of `until` are not cancelled, because recorded cases count them among their events. */
   protected readonly keepsTimers: boolean = false;
-  /** The number of turns at the present moment. */
+  /** The number of events that have run at the current instant. */
   #turnsNow = 0;
   #lastMs = 0;
 
-  /** Runs one event with its consequences, and checks what must always hold; false when no event is left. */
+  /** Runs one event with its consequences and checks the invariants. Returns false if no event is left. */
   abstract step(): Turn;
-  /** Takes turns until one is false. */
+  /** Calls `turn` repeatedly until it returns false. */
   protected abstract loop(turn: () => false | Turn): Promise<void>;
 
   /** Runs until `holds` is true; false when that does not happen within this virtual time. */
   async until(holds: () => boolean, withinMs: number): Promise<boolean> {
     let isTrue = false;
     let isLate = false;
-    // Lets time pass also when there are no other events.
+    // The timer lets time advance even if there are no other events.
     const timer = this.world.after(withinMs, () => (isLate = true));
     await this.loop(() => !(isTrue = holds()) && !isLate && this.#passes() && this.step());
     if (!this.keepsTimers) timer.cancel();
@@ -68,7 +72,7 @@ export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
     if (!this.violations.some(({ message }) => message === violation.message)) this.violations.push(violation);
   }
 
-  /** Plays a story to its end, or to the first violation. */
+  /** Runs a scenario to its end or to the first violation. */
   async play(story: () => Promise<void>): Promise<void> {
     try {
       await story();
@@ -79,23 +83,25 @@ export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
     }
   }
 
-  /** Part of a story: time passes, until it is enough. Returns false if it never was. */
+  /**
+   * Scenario step: lets up to `ms` pass, stopping early once `isEnough` is true. Returns false if it never became true.
+   */
   async pass(ms: number, isEnough = (): boolean => false): Promise<boolean> {
     const isInTime = await this.until(() => this.violations.length > 0 || isEnough(), ms);
     if (this.violations.length > 0) throw OVER;
     return isInTime;
   }
 
-  /** Part of a story: waits for this promise, which must settle in time. */
+  /** Scenario step: waits for a promise, which must settle within `withinMs`. */
   async settled<T>(what: string, promise: Promise<T>, withinMs: number): Promise<T> {
     let isOver = false;
     const noted = promise.finally(() => (isOver = true));
-    noted.catch(() => undefined); // Given back below.
+    noted.catch(() => undefined); // A rejection is rethrown by the `await` below.
     await this.demand(`${what} is not done`, withinMs, () => isOver);
     return await noted;
   }
 
-  /** Part of a story: this must become true. `what` says what is wrong if it does not. */
+  /** Scenario step: `holds` must become true within `withinMs`. `what` describes the failure if it does not. */
   async demand(what: string | (() => string), withinMs: number, holds: () => boolean): Promise<void> {
     if (await this.pass(withinMs, holds)) return;
     this.report({ kind: 'liveness', message: `after ${withinMs} ms ${typeof what === 'string' ? what : what()}` });
@@ -103,7 +109,7 @@ export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
   }
 }
 
-/** A world that is synchronous between two events. */
+/** Drives a world in which everything between two events is synchronous. */
 export abstract class HostedStage extends Stage {
   readonly host: SimHost;
   /** Called after each event. */
@@ -114,7 +120,7 @@ export abstract class HostedStage extends Stage {
     this.host = host;
   }
 
-  /** What must hold after every event. */
+  /** Checks the invariants that must hold after every event. */
   protected abstract check(): void;
 
   step(): boolean {
@@ -140,13 +146,13 @@ export abstract class HostedStage extends Stage {
   }
 }
 
-/** What clients and faults do repeatedly: they wait, act, and wait again when that is done. */
+/** A repeating action of a client or a fault source: wait, act, and wait again once the action has finished. */
 export class Rounds {
   readonly #world: World;
   readonly #waitMs: () => number;
   readonly #act: () => void | Promise<void>;
   #isOn = false;
-  /** Returns true while an act is under way. */
+  /** True while the action is in progress. */
   isBusy = false;
 
   constructor(world: World, waitMs: () => number, act: () => void | Promise<void>) {
@@ -180,33 +186,36 @@ export class Rounds {
   }
 }
 
-/** A fault as data, with which a run can repeat it or leave it out. */
+/** A fault as plain data, so that a run can replay it or leave it out. */
 export interface FaultRecord<Kind extends string = FaultKind> {
   /** Virtual time since the faults began. */
   atMs: number;
   kind: Kind;
-  /** The victims; the fault hits the first, and the others take part in it. */
+  /** The affected nodes. The first is the victim; the others are also involved. */
   nodes: string[];
   lastsMs: number;
   /** The meaning depends on the kind: calls, bytes, ppm, ms, or the index of a message type. */
   amount: number;
 }
 
-/** What can break in a world. */
+/** Defines the faults that can occur in a world. */
 export interface FaultSource<Fault> {
   /** Draws the time until the next fault. */
   waitMs?(): number;
   /** Draws the next fault; undefined if there is no victim now. */
   draw?(atMs: number): Fault | undefined;
-  /** False for a fault of a list whose victims do not exist. */
+  /** Returns false for a scripted fault whose victims do not exist. */
   isPossible?(fault: Fault): boolean;
-  /** Returns what ends the fault; undefined if it is over at once. */
+  /** Begins a fault. Returns a function that ends it, or undefined if the fault is instantaneous. */
   begin(fault: Fault): (() => void) | undefined;
 }
 
-/** Faults that happen, each for a while: drawn from the seed, or from a list. They may overlap. */
+/**
+ * Schedules faults, each of which lasts for a while. They are drawn from the seed or taken from a list, and may
+ * overlap.
+ */
 export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'lastsMs'>> {
-  /** Those that have begun. */
+  /** The faults that have begun so far. */
   readonly records: Fault[] = [];
   readonly #world: World;
   readonly #source: FaultSource<Fault>;
@@ -233,7 +242,7 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
     return counts as Partial<Record<Fault['kind'], number>>;
   }
 
-  /** With `script` these faults happen at their times, and none are drawn. */
+  /** Starts injecting faults. If `script` is given, its faults happen at their recorded times and none are drawn. */
   start(script?: readonly Fault[]): void {
     this.#state = 'on';
     this.#startedMs = this.#world.nowMs();
@@ -244,7 +253,7 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
       });
   }
 
-  /** Draws a fault that happens now. */
+  /** Draws a fault and injects it immediately. */
   strike(): void {
     const fault = this.#source.draw?.(this.#world.nowMs() - this.#startedMs);
     if (fault !== undefined) this.happen(fault);
@@ -258,7 +267,10 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
     this.#world.after(fault.lastsMs, () => this.#state !== 'staying' && this.#end(fault));
   }
 
-  /** Begins no new faults. Present ones end at their time, or stay until all are healed. */
+  /**
+   * Stops injecting new faults. Active faults end at their scheduled time ('ending') or last until they are healed
+   * ('staying').
+   */
   stop(then: 'ending' | 'staying' = 'ending'): void {
     this.#state = then;
     this.#rounds.stop();
@@ -281,7 +293,7 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
   }
 }
 
-/** Draws a kind, each as often as its weight says; undefined if there is none. */
+/** Draws a kind with a probability proportional to its weight; undefined if there are no kinds. */
 export function drawKind<Kind extends string>(prng: Prng, weights: Partial<Record<Kind, number>>): Kind | undefined {
   const entries = Object.entries(weights) as [Kind, number][];
   if (entries.length === 0) return undefined;
@@ -290,17 +302,18 @@ export function drawKind<Kind extends string>(prng: Prng, weights: Partial<Recor
 }
 
 export interface Shrinking<Case, Fault> {
-  /** Plays a smaller case. Returns it as it was played if it fails in the same way. */
+  /** Runs a smaller case. Returns the case as it actually ran if it fails in the same way. */
   fails: (smaller: Case) => Promise<Case | undefined>;
   faultsOf: (of: Case) => readonly Fault[];
   withFaults: (of: Case, faults: Fault[]) => Case;
-  /** Each makes one thing simpler; undefined when it is simple already. */
+  /** Each function simplifies one aspect of a case, or returns undefined if that aspect is already simple. */
   simpler: readonly ((of: Case) => Case | undefined)[];
 }
 
 /**
- * Finds the smallest case that still fails in the same way. It leaves out faults (delta debugging, Zeller and Hildebrandt 2002), halves first
- * and single ones last, then makes everything else simpler, and again until nothing helps. Undefined when the case itself does not fail again.
+ * Finds the smallest case that still fails in the same way. It removes faults by delta debugging (Zeller and
+ * Hildebrandt 2002), first in halves and finally one by one, then simplifies everything else, and repeats until nothing
+ * helps. Returns undefined if the original failure cannot be reproduced.
  */
 export async function smallest<Case, Fault>(
   failed: Case,
@@ -321,7 +334,7 @@ export async function smallest<Case, Fault>(
     for (let size = Math.ceil(faultsOf(best).length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2))
       for (let from = 0; from < faultsOf(best).length;) {
         const faults = faultsOf(best);
-        // After an omission the next faults are at the same index.
+        // After a successful removal the following faults move up to the same index.
         if (!(await attempt(withFaults(best, [...faults.slice(0, from), ...faults.slice(from + size)])))) from += size;
       }
     for (const make of simpler) await attempt(make(best));

@@ -1,4 +1,7 @@
-/** Random faults of whole nodes, drawn from the seed. They hit the leader more often, because that does more harm. */
+/**
+ * Random faults for simulated clusters of complete nodes, drawn from the seed. They hit the leader more often, because
+ * that does more harm.
+ */
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { SimCluster } from './cluster.ts';
 import type { End, Quality } from './connection.ts';
@@ -11,7 +14,7 @@ export type Profile = 'calm' | 'flaky' | 'hostile';
 export const profiles: readonly Profile[] = ['calm', 'flaky', 'hostile'];
 
 interface ProfileFacts {
-  /** Time from one fault to the next, at most. */
+  /** The longest time between two faults. */
   everyMs: number;
   lastsMs: number;
   weights: Partial<Record<FaultKind, number>>;
@@ -62,14 +65,17 @@ export const profileFacts: Record<Profile, ProfileFacts> = {
 const leaderChance = 0.6;
 const maxSlowSyncMs = 120;
 const maxWallJumpMs = 20_000;
-/** The longest other work before each turn of a loaded node, mostly below an election timeout. */
+/**
+ * The longest background work before each event-loop turn of an overloaded node. It is mostly shorter than an election
+ * timeout.
+ */
 const maxWorkMs = 60;
 const nextLeaderMs = 20;
-/** How long the process of an agent runs and is down, at most. */
+/** The longest time for which an agent's process runs. `agentDownMs` is the longest time for which it is down. */
 const agentUpMs = 6000;
 const agentDownMs = 3000;
 
-/** All faults of a run with whole nodes: of machines and links, of connections, and of agents. */
+/** All faults of a run with complete nodes: faults of machines, links, connections and agents. */
 export class ClusterFaults {
   readonly #cluster: SimCluster;
   readonly #profile: Profile;
@@ -92,7 +98,7 @@ export class ClusterFaults {
     });
     this.#connections = connectionFaults(cluster, profile);
     const prng = cluster.prng.fork('agents');
-    // Their processes end while servers have faults of their own. The Pods there must not notice.
+    // Agent processes are killed while the servers have their own faults. The Pods on the agents must be unaffected.
     this.#agents = cluster.agents.map(
       ({ name }) =>
         new Rounds(
@@ -153,7 +159,7 @@ export class ClusterFaults {
     if (kind === undefined || victim === undefined) return undefined;
     const drawn = { atMs, kind, lastsMs: 100 + this.#prng.below(lastsMs) };
     const others = this.#cluster.nodes.filter((node) => node !== victim);
-    // Drawn for every kind, also where it is not used: a seed stays what it was.
+    // This is drawn for every kind, even where it is unused, so that existing seeds give the same runs.
     const other = others[this.#prng.below(Math.max(1, others.length))];
     const more = kind === 'cut' && other !== undefined ? [other.name] : kind === 'cut-client' ? this.#clients() : [];
     return { ...drawn, nodes: [victim.name, ...more], amount: this.#amount(kind, victim) };
@@ -172,7 +178,7 @@ export class ClusterFaults {
     return kind === 'slow-disk' && process?.disk.faults.syncDelayMs === 0 ? this.#prng.below(maxSlowSyncMs) : 0;
   }
 
-  /** Returns what ends the fault. */
+  /** Begins a fault and returns a function that ends it. */
   #begin({ kind, nodes: [name = '', ...others], lastsMs, amount }: FaultRecord): () => void {
     const cluster = this.#cluster;
     const { nodes, network, trace } = cluster;
@@ -206,7 +212,7 @@ export class ClusterFaults {
     }
   }
 
-  /** A hung disk never answers its pending calls, so only a new process can continue. */
+  /** A hung disk never completes its pending calls, so only a new process can continue. */
   #hang(victim: SimNode): () => void {
     const { process } = victim;
     if (!process) return () => undefined;
@@ -253,20 +259,21 @@ const kindsOfAll = [
 ] as const satisfies readonly FaultKind[];
 type ConnectionFaultKind = (typeof kindsOfAll)[number];
 
-/** Time from one fault to the next, at most; 0: none. */
+/** The longest time between two connection faults, by profile; 0 disables them. */
 const everyMs: Record<Profile, number> = { calm: 0, flaky: 3000, hostile: 1200 };
-/** A seed has each kind with this probability, so that some are met alone. */
+/** The probability that a seed enables each kind, so that some kinds also occur in isolation. */
 const kindChance = 0.6;
 const shortMs = 1500;
-/** Some last so long that silence is noticed and buffers fill. */
+/** The probability of a fault that lasts long enough for peers to notice the silence and for buffers to fill. */
 const longChance = 0.15;
 const longMs = 12_000;
 const garbageBytesMax = 64;
 
 /**
- * Faults of connections while the network works: one side loses a connection and the other is not notified, new connections are
- * refused, a process does not read, bytes change on their way, a peer sends bytes that are no frame. They are drawn from a
- * generator of their own. The seed decides which kinds occur, and how often.
+ * Faults of individual connections while the network itself works: one side loses a connection and the other is not
+ * notified, new connections are refused, a process stops reading, bytes are corrupted in transit, or a peer sends bytes
+ * that are not a valid frame. They are drawn from a separate generator. The seed decides which kinds occur, and how
+ * often.
  */
 function connectionFaults(cluster: SimCluster, profile: Profile): Faults<FaultRecord<ConnectionFaultKind>> {
   const { nodes, network, trace, world } = cluster;
@@ -301,7 +308,7 @@ function connectionFaults(cluster: SimCluster, profile: Profile): Faults<FaultRe
           fabric.setRefusing(name, true);
           return () => fabric.setRefusing(name, false);
         case 'unread': {
-          // The process does not read from one node, or from any.
+          // The process stops reading from one node, or from all nodes.
           const others = nodes.filter((one) => one.name !== name).map((one) => one.name);
           const one = others[prng.below(Math.max(1, others.length))];
           const unread = prng.chance(0.5) || one === undefined ? others : [one];
@@ -315,7 +322,7 @@ function connectionFaults(cluster: SimCluster, profile: Profile): Faults<FaultRe
   });
 }
 
-/** Some of the ends, at least one when there are any. */
+/** Returns a random subset of the connection ends, with at least one if there are any. */
 function someEnds(ends: End[], prng: Prng): End[] {
   const some = ends.filter(() => prng.chance(0.5));
   return some.length > 0 ? some : ends.slice(0, 1);

@@ -1,15 +1,17 @@
 /**
- * The history that simulated clients saw, and the check that a correct store could have shown it. Pure.
+ * The history that simulated clients observed, and the check that a correct store could have produced it. Pure.
  *
- * Every write carries a content of its own (`token`), so an effect can be traced to its operation:
- *   lost      an acknowledged write is missing at the end, or was overwritten by nothing
- *   doubled   an operation took effect twice, or was refused and took effect all the same
- *   stale     a read returned less than what was known before it began
- *   watch     events out of order, twice, or missing
- *   linearizability, transactions, bank   of the consensus tier: see linearizability.ts, list-append.ts
- * Other checks of a run report in the same words: diverged (nodes differ), consensus (Raft's own
- * invariants), liveness (no progress although nothing is broken), answer (one nobody should get),
- * removed (a container whose Pod exists), mistake (a broken program, seen in a log).
+ * Every write carries unique content (`token`), so an effect can be traced to its operation. The kinds of violation
+ * are:
+ * - lost: an acknowledged write is missing at the end, although no other write replaced it
+ * - doubled: an operation took effect twice, or took effect although it was rejected
+ * - stale: a read returned data older than what was known before it began
+ * - watch: events are out of order, duplicated or missing
+ * - linearizability, transactions, bank: used by the consensus tier; see linearizability.ts, list-append.ts
+ *
+ * Other checks of a run use the same type, with these kinds: diverged (nodes differ), consensus (Raft's own
+ * invariants), liveness (no progress although nothing is broken), answer (a response that no client should get),
+ * removed (a container was removed although its Pod exists), mistake (a programming error seen in a log).
  */
 
 export type Outcome = 'ok' | 'refused' | 'unknown';
@@ -20,12 +22,15 @@ export interface WriteOperation {
   key: string;
   token: string;
   invokedMs: number;
-  /** Undefined without an answer: the operation may take effect at any later time. */
+  /**
+   * The completion time; undefined if there was no response, in which case the operation may take effect at any later
+   * time.
+   */
   completedMs: number | undefined;
   outcome: Outcome;
   /** resourceVersion of the acknowledged write. */
   revision: number | undefined;
-  /** A conditional update on this revision; undefined: a create. */
+  /** The revision on which the update is conditional; undefined for a create. */
   expectedRevision: number | undefined;
 }
 
@@ -35,18 +40,18 @@ export interface ReadOperation {
   key: string;
   invokedMs: number;
   completedMs: number;
-  /** resourceVersion seen; 0: not found. */
+  /** The resourceVersion that was read; 0 if the object was not found. */
   revision: number;
   token: string | undefined;
 }
 
 export interface WatchHistory {
   client: string;
-  /** Events with a greater revision are promised. */
+  /** The watch must deliver every event with a revision greater than this. */
   fromRevision: number;
   /** The received events over all resumptions, in order. */
   events: { key: string; revision: number; token: string }[];
-  /** Everything at or below this revision was promised to have arrived (last event, or bookmark). */
+  /** The revision of the last event or bookmark. Every event at or below it must have been delivered. */
   throughRevision: number;
 }
 
@@ -129,7 +134,7 @@ function checkFinals({ writes, finals }: History): Violation[] {
   return violations;
 }
 
-/** Each effect at most once, and only of operations that were not refused. */
+/** Checks that each operation took effect at most once, and that rejected operations had no effect. */
 function checkDoubled({ writes, watches, reads, finals }: History): Violation[] {
   const violations: Violation[] = [];
   const effects = new Map<string, Set<number>>();
@@ -173,7 +178,9 @@ function checkDoubled({ writes, watches, reads, finals }: History): Violation[] 
   return violations;
 }
 
-/** A read sees at least what any operation on its key had shown before the read began. */
+/**
+ * Checks that a read is at least as new as anything that an operation on its key had returned before the read began.
+ */
 function checkReads({ writes, reads }: History): Violation[] {
   const known = [
     ...writes.flatMap((w) =>
@@ -218,7 +225,10 @@ function lastBefore<T extends { at: number }>(sorted: T[], time: number): T | un
   return sorted[low - 1];
 }
 
-/** Ordered, unique, reliable: every acknowledged revision in the promised span has arrived. */
+/**
+ * Checks that watch events are ordered, unique and reliable: every acknowledged revision in the watched range has
+ * arrived.
+ */
 function checkWatches({ writes, watches }: History): Violation[] {
   const violations: Violation[] = [];
   const acknowledged = writes.filter((write) => write.outcome === 'ok' && write.revision !== undefined);

@@ -1,7 +1,7 @@
 /**
- * The Http port of simulated nodes and clients: requests and answers as items over the fabric,
- * so that latency, partitions and crashes meet them as they meet the links between nodes.
- * Left out: upgrades (exec, attach), plain http, slow readers, request bodies in parts.
+ * The Http port of simulated nodes and clients. Requests and responses travel over the fabric, so latency, partitions
+ * and crashes affect them just as they affect the links between nodes.
+ * Not simulated: upgrades (exec, attach), plain HTTP, slow readers, streamed request bodies.
  * Imports: ports, std.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -26,7 +26,7 @@ const highWaterBytes = 256 * 1024;
 const headBytes = 300;
 const closePollMs = 10;
 
-/** A request whose answer arrives in parts, for watches. */
+/** A request whose response arrives in chunks, as for a watch. */
 export interface HttpStream {
   /** Ends the request. */
   cancel(): void;
@@ -35,17 +35,17 @@ export interface HttpStream {
 export interface StreamHandlers {
   onHead(status: number, headers: HttpHeaders): void;
   onChunk(chunk: Uint8Array): void;
-  /** Called once at the end, with a fault when the answer broke off; not called after `cancel`. */
+  /** Called once at the end, with a fault if the response was cut off. Not called after `cancel`. */
   onEnd(fault: Fault | undefined): void;
 }
 
 export interface SimHttpClient extends Http {
-  /** `timeoutMs` counts to the head only. */
+  /** Starts a streaming request. `timeoutMs` applies only until the response headers arrive. */
   stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: StreamHandlers): HttpStream;
 }
 
 export interface SimHttp {
-  /** The port at a place that has entered the network (`network.of`). */
+  /** Returns the Http port of a host that has joined the network (`network.of`). */
   of(name: string): SimHttpClient;
 }
 
@@ -201,7 +201,7 @@ class HttpAt implements SimHttpClient {
           },
           onEnd: (fault) => {
             ended = { fault };
-            reject(fault ?? broken(options.url, 'no answer')); // Has no effect after the head of the answer has come.
+            reject(fault ?? broken(options.url, 'no answer')); // This has no effect once the response headers have arrived.
             wake();
           },
         },
@@ -237,7 +237,8 @@ class HttpAt implements SimHttpClient {
           else if (message.type === 'end') finish(undefined);
         });
         end.onClose((reason) => {
-          // Most connections close after the answer, and a fault costs more than a request.
+          // Most connections close after the response, so avoid creating a Fault, which costs more than a whole
+          // request.
           if (!over) finish(broken(options.url, reason));
         });
         const body = options.body ?? new Uint8Array();
@@ -313,7 +314,7 @@ function requestOf(
   };
 }
 
-/** The client has sent less than it announced. */
+/** Rejects with a timeout, for a client that sent a shorter body than it announced. */
 function missingBody({ clock }: Place, response: HttpResponse, timeoutMs: number): Promise<never> {
   return new Promise((_, reject) => {
     clock.after(timeoutMs, () =>
@@ -378,7 +379,7 @@ function responseOf(end: End, place: Place, forget: () => void): HttpResponse {
       const message: Message = { type: 'end' };
       end.send(message, 0);
       closed = true;
-      // The other side closes when it has read all; here the exchange is over a turn later.
+      // The client closes once it has read everything. On the server side the exchange ends one event-loop turn later.
       place.clock.soon(over);
     },
     abort(reason) {

@@ -1,11 +1,11 @@
 /**
- * The content of one simulated file: the bytes that readers see, the bytes that survive a power cut for sure, and the changes in
- * between, each of which may or may not have reached the disk.
+ * The content of one simulated file: the bytes that readers see, the bytes that are certain to survive a power cut, and
+ * the changes in between, each of which may or may not have reached the disk.
  * Imports: std, ./random.ts.
  */
 import type { Prng } from './random.ts';
 
-/** Disks promise to write one sector wholly or not at all. */
+/** The size of a sector, which disks write atomically. */
 export const sectorBytes = 512;
 
 export type Change = WriteChange | TruncateChange;
@@ -34,7 +34,7 @@ export class Inode {
     return this.#current.read(offset, length);
   }
 
-  /** The change is in flight: a crash may keep parts of it, no reader sees it yet. */
+  /** Registers a change as in flight: a crash may keep parts of it, but no reader sees it yet. */
   begin(change: Change): Change {
     this.#changes.push(change);
     return change;
@@ -58,8 +58,8 @@ export class Inode {
   }
 
   /**
-   * The kernel gave up on these pages and marked them clean (Rebello et al., ATC 2020): readers keep
-   * seeing them, some sectors are on the platter, and no later sync writes the rest.
+   * Simulates a failed sync, after which the kernel marks the pages as clean (Rebello et al., ATC 2020). Readers still
+   * see the data, some sectors are on the platter, and no later sync writes the rest.
    */
   failSync(covered: Set<Change>, prng: Prng): void {
     for (const change of this.#changes)
@@ -67,7 +67,10 @@ export class Inode {
     this.#changes = this.#changes.filter((change) => !covered.has(change));
   }
 
-  /** A process died; the kernel lives and holds what it was given, of a write in flight some front part. */
+  /**
+   * Simulates the death of the process. The kernel keeps all completed writes, and a prefix of each write that was in
+   * flight.
+   */
   afterProcessDeath(prng: Prng): void {
     for (const change of this.#changes.filter((one) => !one.done)) {
       const kept = cutFront(change, prng);
@@ -92,13 +95,13 @@ export class Inode {
       // Some disks tear at their 512-byte sectors, some at blocks of 4 KiB.
       const unitBytes = prng.chance(0.5) ? sectorBytes : pageBytes;
       for (const change of this.#changes) applySectors(survivor, change, () => prng.chance(0.5), unitBytes);
-      // The size is metadata of its own: it may arrive without the bytes, which then read as zeros.
+      // The size is separate metadata: it may reach the disk without the data, which then reads as zeros.
       if (prng.chance(0.3)) survivor.resize(Math.max(survivor.size, this.#current.size));
     }
     return new Inode(survivor, this.#lost);
   }
 
-  /** Damage at rest: the page at `offset` cannot be read any more. */
+  /** Makes the page at `offset` unreadable. */
   lose(offset: number): void {
     this.#lost.add(Math.floor(offset / pageBytes));
   }
@@ -108,26 +111,29 @@ export class Inode {
     return ![...this.#lost].some((page) => page * pageBytes < to && offset < (page + 1) * pageBytes);
   }
 
-  /** False for a part of an unreadable page: the disk would have to read the rest of it first. */
+  /**
+   * Returns false for a partial write to an unreadable page, because the disk would first have to read the rest of that
+   * page.
+   */
   isWritable(offset: number, length: number): boolean {
     const ends = [offset, offset + length].filter((at) => at % pageBytes !== 0);
     return length === 0 || ends.every((at) => !this.#lost.has(Math.floor(at / pageBytes)));
   }
 
-  /** Damage at rest: invert one bit, for readers and on the platter. */
+  /** Corrupts data at rest by inverting one bit, both for readers and on the platter. */
   flipBit(offset: number, bit: number): void {
     this.#current.flipBit(offset, bit);
     this.#durable.flipBit(offset, bit);
   }
 
-  /** Damage at rest: other bytes than were written here, for readers and on the platter. Within the file. */
+  /** Corrupts data at rest by overwriting bytes, both for readers and on the platter. The file does not grow. */
   overwrite(offset: number, bytes: Uint8Array): void {
     const within = bytes.subarray(0, Math.max(0, this.size - offset));
     this.#current.write(offset, within);
     this.#durable.write(offset, within.subarray(0, Math.max(0, this.#durable.size - offset)));
   }
 
-  /** The disk kept its order but stopped in the middle of one write. */
+  /** Simulates a disk that wrote the changes in order but stopped in the middle of one write. */
   #applyFront(survivor: PagedBytes, prng: Prng): void {
     if (this.#changes.length === 0) return;
     const last = prng.below(this.#changes.length);
@@ -145,10 +151,10 @@ function pagesWithin(offset: number, length: number): number[] {
   return Array.from({ length: Math.max(0, Math.floor((offset + length) / pageBytes) - first) }, (_, i) => first + i);
 }
 
-/** Bytes of a file in pages; a page that holds nothing but zeros takes no memory, as pre-written logs are. */
+/** The bytes of a file, stored in pages. An all-zero page takes no memory, which suits preallocated logs. */
 export class PagedBytes {
   readonly #pages: Map<number, Uint8Array>;
-  /** Pages of this file alone. Shared pages are copied before a write. */
+  /** The pages that only this file uses. Shared pages are copied before a write. */
   readonly #own = new Set<number>();
   #size: number;
 
@@ -186,7 +192,7 @@ export class PagedBytes {
     }
   }
 
-  /** Whole pages are copied, too: to keep those of the caller instead made no clear difference. */
+  /** Whole pages are copied too, because reusing the caller's buffers made no measurable difference. */
   #writePage(page: number, from: number, part: Uint8Array): void {
     let held = this.#pages.get(page);
     if (held === undefined && isZero(part)) return;
@@ -222,7 +228,8 @@ export class PagedBytes {
 const zeros = new Uint8Array(pageBytes);
 
 /**
- * Returns true if a part of at most one page has only zeros, as pre-written logs do. The first byte decides for most other parts.
+ * Returns true if a range of at most one page is all zeros, as in preallocated logs. Most other ranges are ruled out by
+ * their first byte.
  */
 function isZero(part: Uint8Array): boolean {
   if (part.length > 0 && part[0] !== 0) return false;
@@ -255,7 +262,7 @@ function applySectors(target: PagedBytes, change: Change, keep: () => boolean, u
   }
 }
 
-/** A change that was cut off at a sector boundary. */
+/** Returns a random prefix of a change, cut at a sector boundary. */
 function cutFront(change: Change, prng: Prng): Change {
   if (change.kind === 'truncate') return change;
   const border = Math.ceil((change.offset + prng.below(change.bytes.length + 1)) / sectorBytes) * sectorBytes;

@@ -1,39 +1,39 @@
 /**
- * Decides if a history of operations could be that of one object that does one thing at a time (Herlihy and Wing 1990), by the
- * search of Wing and Gong with Lowe's memory of what was tried ("Testing for linearizability", 2017). Pure. Histories of
- * different keys are independent: check each key for itself.
+ * Checks whether a history of operations is linearizable (Herlihy and Wing 1990), using the search of Wing and Gong
+ * with Lowe's memoization ("Testing for linearizability", 2017). Pure. Histories of different keys are independent, so
+ * check each key separately.
  */
 
-/** One operation. Times are places in one total order of all beginnings and ends; no two are equal. */
+/** One operation. Its times are unique positions in a total order of all invocations and completions. */
 export interface Operation<I> {
   input: I;
   invokedAt: number;
-  /** Undefined: no answer; it may take effect at any later time, or never. */
+  /** Undefined if there was no response: the operation may take effect at any later time, or never. */
   completedAt: number | undefined;
 }
 
 export interface Model<S, I> {
   initial: S;
-  /** The state after the operation; undefined when its answer is impossible in this state. */
+  /** Returns the state after the operation; undefined if the operation's result is impossible in this state. */
   step(state: S, input: I): S | undefined;
-  /** Equal for equal states. */
+  /** Returns a key that is equal for equal states. */
   keyOf(state: S): string;
 }
 
 export type Verdict<I> =
   | { linearizable: true }
-  /** `after`: the longest order found; `stuck`: the operation whose answer fits nowhere behind it. */
+  /** `after` is the longest valid order found; `stuck` is the operation whose result fits nowhere after it. */
   | { linearizable: false; stuck: Operation<I>; after: Operation<I>[] }
   /** The search was given up, and the result is unknown. */
   | { linearizable: undefined };
 
-/** Steps of the search, so that a hopeless history ends. */
+/** The step limit of the search, so that it also ends for intractable histories. */
 const stepsMax = 2_000_000;
 
 /** The beginning or end of an operation, in a list from which the search removes entries and restores them. */
 interface Entry<I> {
   operation: Operation<I>;
-  /** Its place among the operations. */
+  /** The index of the operation. */
   id: number;
   /** For a beginning: the end of the operation, if it has one. */
   end: Entry<I> | undefined;
@@ -64,7 +64,7 @@ export function checkLinearizable<S, I>(model: Model<S, I>, operations: readonly
       } else entry = entry.next;
       continue;
     }
-    // The answer came before its operation has a place in the order, so an earlier choice was wrong.
+    // The search reached the completion of an operation that is not yet linearized, so an earlier choice was wrong.
     if (stuck === undefined || chosen.length > longest.length) {
       stuck = entry.operation;
       longest = chosen.map((one) => one.entry.operation);
@@ -136,15 +136,15 @@ function relink<I>(entry: Entry<I>): void {
 
 // ── a register: put, create, compare-and-set, delete, read ──────────────────────────────────────
 
-/** A client's request for one key, and its answer. Every written token is another one. */
+/** A client's request for one key, with its result. Every written token is unique. */
 export type RegisterInput =
   | { type: 'read'; token: string | undefined }
   | { type: 'put'; token: string; outcome: RegisterOutcome }
-  /** Only when the key is absent. */
+  /** Succeeds only if the key is absent. */
   | { type: 'create'; token: string; outcome: RegisterOutcome }
-  /** Only over the token that was read before. */
+  /** Succeeds only if the key still holds the `expected` token. */
   | { type: 'swap'; expected: string; token: string; outcome: RegisterOutcome }
-  /** Only when the key exists. */
+  /** Succeeds only if the key exists. */
   | { type: 'delete'; outcome: RegisterOutcome };
 export type RegisterOutcome = 'ok' | 'refused' | 'unknown';
 
@@ -164,7 +164,7 @@ export const registerModel: Model<Register, RegisterInput> = {
     const effect = { token: input.type === 'delete' ? undefined : input.token };
     if (input.outcome === 'ok') return may ? effect : undefined;
     if (input.outcome === 'refused') return may ? undefined : state;
-    // An operation without an answer may be left out, and without an effect it would only make the search longer.
+    // An unanswered operation can be left out anyway, so including it without an effect would only lengthen the search.
     return may ? effect : undefined;
   },
 };

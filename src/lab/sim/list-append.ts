@@ -1,14 +1,19 @@
 /**
- * Decides from their results alone if transactions that read lists and append to them were strictly serializable (after
- * Kingsbury and Alvaro, "Elle", 2020). A list shows the order of its writers, so who came before whom is known, not
- * searched for; what must not be is a cycle. Pure.
+ * Checks, from their results alone, whether transactions that read lists and append to them were strictly serializable
+ * (after Kingsbury and Alvaro, "Elle", 2020). A list reveals the order of its writers, so dependencies are known
+ * without a search, and any cycle among them is an anomaly. Pure.
  *
- * Anomalies by their names since Adya (1999):
- *   G0            a cycle of overwrites                       G1a   a read of something refused
- *   G1b           a read from the middle of a transaction      G1c   a cycle of overwrites and reads
- *   G-single      a cycle with one "read before that write"   G2    with more than one of them
- * A cycle that needs the order of real time too carries `-realtime` behind its name. `incompatible-order`: two reads
- * of one list of which neither begins the other. `lost-append`, `doubled-append`, `internal` say what they are.
+ * The anomalies are named as in Adya (1999):
+ * - G0: a cycle of write-write dependencies
+ * - G1a: a read of a rejected write
+ * - G1b: a read of a transaction's intermediate state
+ * - G1c: a cycle of write-write and write-read dependencies
+ * - G-single: a cycle with one read-write anti-dependency
+ * - G2: a cycle with more than one anti-dependency
+ *
+ * A cycle that also needs real-time order gets the suffix `-realtime`. `incompatible-order` means two reads of one
+ * list, neither of which is a prefix of the other. The other anomalies are `lost-append`, `doubled-append` and
+ * `internal`.
  */
 
 export interface ListTransaction {
@@ -16,15 +21,15 @@ export interface ListTransaction {
   /** The operations in order. Elements are unique over all lists. */
   operations: ListOperation[];
   outcome: 'ok' | 'refused' | 'unknown';
-  /** Places in one total order of all beginnings and ends. */
+  /** The position of the invocation in a total order of all invocations and completions. */
   invokedAt: number;
-  /** Undefined without an answer. */
+  /** The position of the completion; undefined if there was no response. */
   completedAt: number | undefined;
 }
 
 export type ListOperation =
   | { type: 'append'; key: string; element: string }
-  /** Before the appends that follow it in the same transaction. */
+  /** A read, which does not include the later appends of the same transaction. */
   | { type: 'read'; key: string; list: readonly string[] };
 
 export interface Anomaly {
@@ -35,7 +40,7 @@ export interface Anomaly {
 type EdgeKind = 'ww' | 'wr' | 'rw' | 'rt';
 type Graph = Map<string, Map<string, Set<EdgeKind>>>;
 
-/** Every anomaly that is found; one cycle of each strongly connected component. */
+/** Returns all anomalies found, with one cycle for each strongly connected component. */
 export function checkListAppend(transactions: readonly ListTransaction[]): Anomaly[] {
   const anomalies: Anomaly[] = [];
   const writers = writersOf(transactions, anomalies);
@@ -74,7 +79,7 @@ function writersOf(transactions: readonly ListTransaction[], anomalies: Anomaly[
   return writers;
 }
 
-/** The longest read of each list. All other reads must be a beginning of it. */
+/** Returns the longest read of each list. Every other read must be a prefix of it. */
 function ordersOf(transactions: readonly ListTransaction[], anomalies: Anomaly[]): Map<string, readonly string[]> {
   const orders = new Map<string, readonly string[]>();
   const all = transactions.flatMap((transaction) =>
@@ -133,7 +138,7 @@ function checkReads(
   }
 }
 
-/** Within one transaction a read sees the own appends before it, at the end. */
+/** Checks that a read sees the earlier appends of its own transaction at the end of the list. */
 function checkInternal(transaction: ListTransaction, anomalies: Anomaly[]): void {
   if (transaction.outcome !== 'ok') return;
   const own = new Map<string, string[]>();
@@ -149,7 +154,9 @@ function checkInternal(transaction: ListTransaction, anomalies: Anomaly[]): void
   }
 }
 
-/** An acknowledged append is in every list that was read after it, as far as that is the longest. */
+/**
+ * Checks that an acknowledged append appears in the longest read of its list, if the list was read after the append.
+ */
 function checkAppends(
   transactions: readonly ListTransaction[],
   orders: Map<string, readonly string[]>,
@@ -232,7 +239,7 @@ function realTime(
   }
 }
 
-/** Strongly connected parts of more than one node (Tarjan 1972, without recursion). */
+/** Returns the strongly connected components with more than one node (Tarjan 1972, without recursion). */
 function knots(graph: Graph): Set<string>[] {
   const index = new Map<string, number>();
   const low = new Map<string, number>();
@@ -275,8 +282,8 @@ function knots(graph: Graph): Set<string>[] {
 }
 
 /**
- * Finds the most informative cycle. It looks first for a cycle of overwrites alone, then for one with reads, then for one with
- * reads before writes.
+ * Finds the most informative cycle. It tries write-write edges alone first, then adds write-read edges, then
+ * anti-dependencies.
  */
 function circleIn(graph: Graph, knot: Set<string>): Anomaly {
   const tries: { name: string; kinds: EdgeKind[]; rw: number }[] = [
@@ -304,7 +311,7 @@ function anyCircle(graph: Graph, knot: Set<string>, kinds: EdgeKind[]): string |
   return undefined;
 }
 
-/** A cycle that begins with a "read before that write" and closes without a second one. */
+/** Finds a cycle with exactly one read-write anti-dependency. */
 function circleWithOne(graph: Graph, knot: Set<string>, kinds: EdgeKind[]): string | undefined {
   for (const reader of knot)
     for (const [writer, how] of graph.get(reader) ?? []) {
@@ -315,7 +322,7 @@ function circleWithOne(graph: Graph, knot: Set<string>, kinds: EdgeKind[]): stri
   return undefined;
 }
 
-/** The shortest way over at least one edge of these kinds, in words. */
+/** Describes the shortest path with at least one edge, using only edges of the given kinds. */
 function pathTo(
   graph: Graph,
   { from, to, knot, kinds }: { from: string; to: string; knot: Set<string>; kinds: EdgeKind[] },
@@ -338,7 +345,7 @@ function pathTo(
         if (step.node === from) break;
         step = cameFrom.get(step.node)!;
       }
-      // The nodes for ends in real time are left out of the text.
+      // The helper nodes for real-time order are omitted from the text.
       return words.join(' ').replaceAll(/(-rt-> end \d+ )+-rt->/g, '-rt->');
     }
   }

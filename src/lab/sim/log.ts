@@ -13,11 +13,11 @@ export interface LogLine {
 }
 
 export interface SimLog extends Log {
-  /** Oldest first; shared by all scopes of this log. */
+  /** The log lines, oldest first. All scopes of this log share them. */
   readonly lines: LogLine[];
 }
 
-/** Lines kept; the oldest go first, so that a long run does not fill the memory. */
+/** The maximum number of lines retained. The oldest are dropped first, so that a long run does not exhaust memory. */
 const linesMax = 10_000;
 
 /** `onLine` is called for every line at once, for checks. */

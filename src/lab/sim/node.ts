@@ -28,7 +28,7 @@ export interface Incarnation {
 
 /** One machine and the node on it. */
 export interface SimNode {
-  /** The name of the machine, and of its node unless that is a clone. */
+  /** The name of the machine, which is also the name of its node unless the machine is a clone. */
   readonly name: string;
   readonly host: string;
   readonly config: NodeConfig;
@@ -38,18 +38,18 @@ export interface SimNode {
   /** Listeners on the machine's own addresses, including those of Services. */
   readonly datagramNet: SimDatagramNet;
   medium: DiskMedium | undefined;
-  /** Directories outside of the node's own, as they were opened last. */
+  /** The most recently opened disk for each directory outside the node's own, keyed by path. */
   readonly directories: Map<string, SimDisk>;
   incarnations: number;
-  /** Undefined while the node is down. */
+  /** The node's process; undefined while the node is down. */
   process: Incarnation | undefined;
   /** The reasons for which the process ended itself. */
   fatals: string[];
-  /** The node is never started again. */
+  /** True if the node is never started again. */
   abandoned: boolean;
 }
 
-/** The state of every node and the end of its log, for a failure's message. */
+/** Describes the state of every node and the end of its log, for a failure message. */
 export function describeNodes(nodes: readonly SimNode[]): string {
   return nodes
     .map(({ name, process, fatals }) => {
@@ -74,13 +74,15 @@ export const simNode = (
   { name = `n${index}`, subnet = '10.0.0' }: { name?: string | undefined; subnet?: string | undefined } = {},
 ): SimNode => machineOf(world, name, `${subnet}.${index}`);
 
-/** A machine whose node is an agent. */
+/** Creates a machine whose node is an agent. */
 export function simAgent(world: World, index: number): SimNode {
   const machine = machineOf(world, `a${index}`, `10.0.1.${index}`);
   return { ...machine, config: { ...machine.config, role: 'agent' } };
 }
 
-/** An agent in the place of a server: it has no log to inspect, and no credentials to give. */
+/**
+ * Adapts an agent to the Node interface of a server. An agent has no Raft log to inspect and no credentials to issue.
+ */
 export function agentAsNode(options: NodeOptions): Node {
   const agent = createAgent(options);
   return {
@@ -120,7 +122,7 @@ export const newestView = (nodes: readonly SimNode[]): StoreView | undefined =>
     .flatMap(({ process }) => process?.node.inspect()?.reads.local() ?? [])
     .toSorted((a, b) => b.revision - a.revision)[0];
 
-/** Returns true if the node serves, knows a leader and is Ready in the API. */
+/** Returns true if the node is serving, has a leader and is Ready in the API. */
 export function isReady({ process }: SimNode): boolean {
   if (process?.stage !== 'running') return false;
   try {

@@ -1,7 +1,8 @@
 /**
- * A Deployment under faults: scaled up and down through the API, placed, started on simulated
- * engines. Three promises: a running container whose Pod exists is never removed, a deleted Pod gets a final phase, and
- * when all is mended there is exactly what was asked for, in the store and on the engines.
+ * A Deployment under faults: it is scaled up and down through the API, and its Pods are scheduled and started on
+ * simulated container engines. Three guarantees are checked: a running container whose Pod exists is never removed, a
+ * deleted Pod gets a final phase, and once all faults are healed, the store and the engines hold exactly the requested
+ * Pods.
  */
 import { ApiClient } from './api-client.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
@@ -28,7 +29,7 @@ interface PodObject {
 
 export interface PodsWorkload {
   start(): void;
-  /** Makes no more changes. The last number of replicas is sent until it is accepted. */
+  /** Stops scaling. The last replica count is still retried until it is accepted. */
   stop(): void;
   /** Returns true if the requested number of Pods is ready, and no other container runs. */
   isConverged(): boolean;
@@ -37,7 +38,9 @@ export interface PodsWorkload {
 
 export function createPodsWorkload(cluster: SimCluster): PodsWorkload {
   const { world } = cluster;
-  /** Made at the start, because there is no administrator before it. */
+  /**
+   * The client is created lazily, because the administrator's credentials do not exist until the cluster has started.
+   */
   let client: ApiClient | undefined;
   const view = createView(cluster);
   const checkRemovals = removalCheck(cluster, view);
@@ -45,7 +48,7 @@ export function createPodsWorkload(cluster: SimCluster): PodsWorkload {
   let replicas = 3;
   let agreed = false;
   let scaling: Promise<void> = Promise.resolve();
-  /** The number of requests without an answer. Each may still take effect once, after later requests. */
+  /** The number of unanswered requests. Each may still take effect once, even after later requests. */
   let unanswered = 0;
 
   function operator(): ApiClient {
@@ -132,7 +135,7 @@ function deployment(replicas: number): unknown {
   };
 }
 
-/** The newest state that any node has. */
+/** A view of the newest state that any node has. */
 interface View {
   pods(): PodObject[];
   replicas(): number | undefined;
@@ -174,8 +177,8 @@ function removalCheck(cluster: SimCluster, view: View): () => void {
 }
 
 /**
- * Returns the check that a deleted Pod has a final phase when its node lets it go. With a finalizer the Pod would stay as it is
- * then, and its Job would wait for ever.
+ * Returns the check that a deleted Pod has a final phase when its node removes it. Otherwise a Pod with a finalizer
+ * would stay in its old phase, and its Job would wait forever.
  */
 function finalPhaseCheck(cluster: SimCluster): () => void {
   let revision = 0;
@@ -202,7 +205,7 @@ const isReady = ({ metadata, status }: PodObject): boolean =>
   metadata.deletionTimestamp === undefined &&
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true;
 
-/** The Pods of running containers. */
+/** Returns the Pod uid of each running container. */
 function runningPods(cluster: SimCluster): string[] {
   return [...cluster.nodes, ...cluster.agents].flatMap(({ engine }) =>
     [...engine.containers.values()].filter(({ state }) => state.state === 'running').map(({ state }) => state.podUid),

@@ -1,4 +1,4 @@
-/** Probes of simulated containers: the program of the image answers them. */
+/** Probes of simulated containers, which are answered by the simulated program of the image. */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';

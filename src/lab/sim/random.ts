@@ -1,10 +1,12 @@
-/** The Random port from a seed. */
+/** A seeded implementation of the Random port. */
 import { fnvText } from '#src/base/fnv1a.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { toHex } from '#src/base/sha256.ts';
 
-/** Bytes and uuids that repeat with the seed; uuids keep the form of RFC 9562 version 4. */
+/**
+ * Creates a Random whose bytes and uuids are determined by the seed. The uuids have the format of RFC 9562 version 4.
+ */
 export function createSimRandom(prng: Prng): Random {
   return { bytes: (length) => prng.bytes(length), below: (bound) => prng.below(bound), uuid: () => uuidOf(prng) };
 }
@@ -18,9 +20,9 @@ function uuidOf(prng: Prng): string {
 }
 
 /**
- * The seeded generator of the simulator: sfc32 (Chris Doty-Humphrey, PractRand), 128 bits of state.
- * One generator per subject, made by `fork`, so that one more draw in one place does not change
- * what happens everywhere else; that keeps a failing run comparable after an edit.
+ * The simulator's seeded generator: sfc32 (Chris Doty-Humphrey, PractRand), with 128 bits of state. Each component gets
+ * its own generator from `fork`, so that an extra draw in one component does not change all the others. This keeps a
+ * failing run comparable after an edit.
  */
 export interface Prng {
   /** Uniform in [0, 2^32). */
@@ -48,7 +50,7 @@ export function createPrng(seed: number, label = ''): Prng {
     c = ((c << 21) | (c >>> 11)) + result;
     return result >>> 0;
   };
-  // The author's advice: the first outputs still show the seed.
+  // Discard the first outputs, as sfc32's author advises, because they still correlate with the seed.
   for (let i = 0; i < 15; i += 1) uint32();
   const prng: Prng = {
     uint32,
@@ -63,7 +65,7 @@ export function createPrng(seed: number, label = ''): Prng {
   return prng;
 }
 
-/** FNV-1a, 32 bits. */
+/** Returns the 32-bit FNV-1a hash of a text. */
 export function hash(text: string): number {
   return fnvText(text) >>> 0;
 }

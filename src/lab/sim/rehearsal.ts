@@ -1,7 +1,7 @@
 /**
- * Rehearses a restore: three simulated nodes begin with the state of a backup, in this process and virtual time. Nothing reaches a
- * network, a disk or the cluster from which the backup came.
- * Read next: src/node/rehearsal.ts (what is changed in the state before), cluster.ts.
+ * Rehearses a restore: three simulated nodes start from the state of a backup, in this process and in virtual time.
+ * Nothing touches a network, a disk or the cluster from which the backup came.
+ * Read next: src/node/rehearsal.ts (how the state is prepared), cluster.ts.
  */
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -23,10 +23,13 @@ import { areLevel } from './run.ts';
 const SEED = 1;
 const NODES = 3;
 const RESTORE_MS = 60_000;
-/** Controllers work at least this long, even if all Pods exist earlier. */
+/** The minimum time for which controllers run, even if all Pods exist earlier. */
 const WORK_MS = 180_000;
 const PODS_MS = 900_000;
-/** Pods of which none has changed for this long do not come back. Evictions and the longest back-offs take less (300 s, Jobs 360 s). */
+/**
+ * If no Pod has changed for this long, the missing Pods are assumed not to come back. Evictions and the longest
+ * back-offs take less time (300 s, or 360 s for Jobs).
+ */
 const STILL_MS = 420_000;
 const LOOK_MS = 5000;
 const REQUEST_MS = 60_000;
@@ -41,18 +44,18 @@ const ENDING = { runMs: 500, exitCode: 0 };
 export interface Check {
   what: string;
   isOk: boolean;
-  /** What was found, or everything that is wrong. */
+  /** The result of the check if it passed, or else the list of problems. */
   said: string[];
 }
 
 export interface RehearsalResult {
   checks: Check[];
   workloads: { name: string; before: number; now: number; nodes: string[] }[];
-  /** What the rehearsal leaves out. */
+  /** Notes on what the rehearsal does not cover. */
   notes: string[];
   /** Virtual time from the start of the restored node until all Pods were ready; undefined if they were not. */
   readyMs: number | undefined;
-  /** The answers of `kontiki why` for Pods that did not come back. */
+  /** The `kontiki why` explanations for the Pods that did not come back. */
   explanations: unknown[];
 }
 
@@ -61,7 +64,7 @@ export interface RehearsalOptions {
   header: { clusterKey: string; term: number; takenAtMs: number; voters: readonly string[] };
   crypto: Crypto;
   settle: () => Promise<void>;
-  /** Instead of WORK_MS and STILL_MS. */
+  /** Overrides for `WORK_MS` and `STILL_MS`. */
   patience?: { workMs: number; stillMs: number };
 }
 
@@ -105,7 +108,10 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalResu
   return result;
 }
 
-/** The voters of old, whose names Pods and volumes know; others take the place of missing ones. */
+/**
+ * Chooses the node names. Former voters come first, because Pods and volumes refer to their names; other nodes fill in
+ * for missing ones.
+ */
 function namesOf({ nodes }: StoredState, voters: readonly string[]): string[] {
   const known = nodes.map(({ name }) => name);
   const isVoter = (name: string): boolean => voters.some((id) => id === name || id.startsWith(`${name}.`));
@@ -129,13 +135,17 @@ function clusterOf(state: StoredState, names: string[], { header, crypto, settle
   });
   for (const { engine } of cluster.nodes) {
     engine.programFor = ({ name, image }) => (state.ending.has(`${name} ${image}`) ? ENDING : undefined);
-    // An operator moves the directories of local volumes to the new machines; here they are simply there.
+    // In a real restore, an operator moves the directories of local volumes to the new machines. Here they are assumed
+    // to be present.
     engine.emptyDirs.has = () => true;
   }
   return cluster;
 }
 
-/** What the real cluster has sealed opens with its own key; certificates are simulated. */
+/**
+ * Uses real encryption, so that values encrypted by the real cluster can be decrypted with its key. Certificates remain
+ * simulated.
+ */
 const sealingOf = (crypto: Crypto): Pick<Crypto, 'seal' | 'open' | 'sealNow' | 'openNow'> => ({
   seal: (...given) => crypto.seal(...given),
   open: (...given) => crypto.open(...given),
@@ -174,8 +184,8 @@ async function begin(cluster: SimCluster, { store, header, crypto }: RehearsalOp
 async function settled<T>(cluster: SimCluster, promise: Promise<T>): Promise<T> {
   let isDone = false;
   const noted = promise.finally(() => (isDone = true));
-  noted.catch(() => undefined); // given back below
-  // An idle world has no event that would end the wait.
+  noted.catch(() => undefined); // A rejection is rethrown by the `await` below.
+  // Keep a timer pending, because an idle world has no event that would end the wait.
   const wait = (): void => void (isDone || cluster.world.after(1, wait));
   wait();
   await cluster.until(() => isDone, REQUEST_MS);
@@ -216,7 +226,7 @@ class Admin {
   }
 }
 
-/** Machines that are not part of the rehearsal are given up, as the operator of a real restore does. */
+/** Abandons the nodes that are not part of the rehearsal, as the operator of a real restore does. */
 async function leaveNodes(
   admin: Admin,
   { nodes }: StoredState,
@@ -230,7 +240,7 @@ async function leaveNodes(
 
 type Served = Pick<Kind, 'group' | 'version' | 'resource' | 'namespaced'>;
 
-/** Rewrites every object without effect: the API then validates it as a change by a user. */
+/** Rewrites every object as a dry run, so that the API server validates it like a user's update. */
 async function judgeAll(admin: Admin): Promise<[problems: string[], found: string]> {
   const problems: string[] = [];
   let count = 0;
@@ -251,11 +261,11 @@ async function judgeAll(admin: Admin): Promise<[problems: string[], found: strin
 async function judge(admin: Admin, path: string): Promise<string | undefined> {
   for (let attempt = 0; attempt < JUDGE_TRIES; attempt += 1) {
     const found = await admin.ask('GET', path);
-    // The object has gone meanwhile.
+    // The object was deleted meanwhile.
     if (found.status === NOT_FOUND) return undefined;
     const { status, body } = found.status < 300 ? await admin.ask('PUT', `${path}?dryRun=All`, found.body) : found;
     if (status < 300 || status === NOT_FOUND) return undefined;
-    // A controller or a kubelet was quicker.
+    // A conflict means that a controller or kubelet updated the object first, so try again.
     if (status !== CONFLICT) return (body as { message?: string }).message ?? `status ${status}`;
   }
   return undefined;
@@ -279,7 +289,7 @@ function servedBy(definition: KubeObject): Served[] {
   return version === undefined ? [] : [{ group, version, resource: names.plural, namespaced: scope === 'Namespaced' }];
 }
 
-/** Lets the controllers work until the Pods are back, and notes what runs then. */
+/** Runs the controllers until the Pods are back, and records which Pods are then running. */
 async function followPods(of: {
   cluster: SimCluster;
   admin: Admin;
@@ -327,7 +337,10 @@ async function followPods(of: {
   }
 }
 
-/** A status that was stored before the backup does not count. */
+/**
+ * Returns true if the Pod has a running container. Its stored status is ignored, because it may date from before the
+ * backup.
+ */
 function isOnEngine(cluster: SimCluster, { metadata, spec }: Pod): boolean {
   const engine = cluster.nodes.find(({ name }) => name === spec?.nodeName)?.engine;
   return [...(engine?.containers.values() ?? [])].some(

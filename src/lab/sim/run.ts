@@ -1,6 +1,6 @@
 /**
- * Runs one seed: a cluster with clients and faults. Then all faults end, everything must work again, and what the clients saw is
- * checked.
+ * Runs one seed: a cluster with clients and faults. Then all faults end, the cluster must recover, and the clients'
+ * histories are checked.
  * Read next: cluster.ts, workload.ts, faults.ts, history.ts.
  */
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -17,15 +17,18 @@ export interface SimRunOptions {
   seed: number;
   nodes?: number;
   profile?: Profile;
-  /** Acknowledged writes, and (except when calm) leader changes, before the faults end. */
+  /**
+   * The number of acknowledged writes required before the faults end. `leaderChanges` does the same for leader changes,
+   * except in the calm profile.
+   */
   writes?: number;
   leaderChanges?: number;
   mutations?: readonly ReplicaMutation[];
-  /** Adds a Deployment that is scaled all the time. Default: for one seed of four. */
+  /** Adds a Deployment that is scaled continuously. By default this is done for one seed in four. */
   pods?: boolean;
-  /** The number of nodes that join during the faults. Default: one, for one seed of four. */
+  /** The number of nodes that join during the faults. The default is one node, for one seed in four. */
   late?: number;
-  /** Machines whose nodes are agents. Default: one, for one seed of sixteen, which has a Deployment too. */
+  /** The number of agent nodes. The default is one agent for one seed in sixteen, which also has a Deployment. */
   agents?: number;
   settle: () => Promise<void>;
 }
@@ -40,9 +43,9 @@ export interface SimResult {
   faultsByKind: Partial<Record<FaultKind, number>>;
   marks: Record<string, number>;
   violations: Violation[];
-  /** Equal for two runs of one seed. */
+  /** A hash of all events, which is the same for two runs of one seed. */
   traceHash: string;
-  /** For a run with violations: every node and the end of its log. */
+  /** For a run with violations: the state of every node and the end of its log. */
   details: string;
 }
 
@@ -55,8 +58,8 @@ const lateMaxMs = 3000;
 /** Longer than the longest back-off of a container that was killed again and again (Kubernetes: 300 s). */
 const podsRecoveryMs = 330_000;
 /**
- * The limit for data that waits on one connection. A peer link is closed when more than 64 MiB wait, which the last frame may
- * exceed.
+ * The most bytes that may be buffered on one connection. A peer link is closed when more than 64 MiB is buffered, and
+ * the last frame may exceed that.
  */
 const bufferedBytesMax = 80 * 1024 * 1024;
 const configMapsRange = { from: '/registry/core/configmaps/default/', to: '/registry/core/configmaps/default0' };
@@ -90,7 +93,8 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     faults.start();
     await cluster.pass(faultsMaxMs, () => changes() >= wantedChanges && workload.acknowledged >= wantedWrites);
 
-    // Without faults all nodes become ready, every client gets its answer, and all nodes have the same state.
+    // Once the faults are healed, all nodes must become ready, every client must get its response, and all nodes must
+    // reach the same state.
     workload.stop();
     faults.heal();
     const isUp = (): boolean => [...cluster.nodes, ...cluster.agents].every(isReady);
@@ -133,7 +137,7 @@ function knobs(seed: number): Partial<ReplicaSettings> {
     snapshotEntries: pick([60, 150, 100_000], 1),
     trailingEntries: pick([5, 40], 3),
     retainMs: pick([1500, 300_000], 6),
-    // One entry a message shows orders of messages that batches hide.
+    // One entry per message exposes message orderings that batching hides.
     appendBytesMax: pick([1024 * 1024, 1], 2),
     compactionIntervalMs: 1000,
   };
@@ -144,7 +148,7 @@ export function areLevel(cluster: SimCluster): boolean {
   return indexes.every((index) => index === indexes[0]);
 }
 
-/** Read from each node's own store, not through the API. */
+/** Returns the final state of each node, read from its own store and not through the API. */
 export function finalsOf(cluster: SimCluster): FinalState[] {
   const finals: FinalState[] = [];
   if (!areLevel(cluster)) return finals;

@@ -1,10 +1,10 @@
 /**
- * The state of the simulated container engine: sandboxes and containers as values in virtual time. It belongs to a
- * simulated host and outlives its nodes, as a real engine does: a node that crashes and comes back finds its
- * containers in the state that they have reached.
- * Owns: what runs, when it ends, how it answers; programs are given by image name.
+ * The state of the simulated container engine: sandboxes and containers as plain data in virtual time. Like a real
+ * engine, it belongs to a host and outlives the host's nodes, so a node that crashes and restarts finds its containers
+ * in whatever state they have reached.
+ * Owns: which containers run, when they exit and how they respond; programs are selected by image name.
  * Imports: ports, std.
- * Read next: runtime.ts (a node's access to it).
+ * Read next: runtime.ts (a node's access to the engine).
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -20,10 +20,10 @@ import type { World } from './clock.ts';
 
 /** The behaviour of the containers of an image. It may be changed while they run. */
 export interface SimProgram {
-  /** The container ends by itself after this time; undefined if it runs until it is stopped. */
+  /** The time after which the container exits by itself; undefined if it runs until it is stopped. */
   runMs?: number;
   exitCode?: number;
-  /** How long it takes to end after SIGTERM; 'never' waits for SIGKILL. */
+  /** How long the container takes to exit after SIGTERM; with 'never' it waits for SIGKILL. */
   termMs?: number | 'never';
   /** The user of the image; '' or absent: root. */
   user?: string;
@@ -32,11 +32,14 @@ export interface SimProgram {
   /** The termination message. */
   lastWords?: string;
   pull?: 'fails' | 'absent' | 'private';
-  /** The error for a command that does not exist. */
+  /** If set, starting the container fails with this error, as for a command that does not exist. */
   startFails?: string;
   /** Answers HTTP and TCP probes; an Error is a refused connection. */
   probe?: (target: ProbeTarget) => number | Error;
-  /** An error fails both the output and the exit of the session, as a stream that the engine cuts does. */
+  /**
+   * Answers exec calls. Returning an Error fails both the output and the exit of the session, as when the engine cuts
+   * the stream.
+   */
   exec?: (command: string[]) => { exitCode: number; output?: string } | Error;
   output?: string;
   /** Processor and memory use while the container runs. */
@@ -46,24 +49,24 @@ export interface SimProgram {
 export interface SimRuntimeHost {
   readonly world: World;
   readonly programs: Map<string, SimProgram>;
-  /** Comes before `programs`, for containers that differ from others of their image. */
+  /** Takes precedence over `programs`, for containers that behave differently from others of the same image. */
   programFor?: (spec: ContainerSpec) => SimProgram | undefined;
   /** Milliseconds that each kind of work takes. */
   latency: { pull: number; sandbox: number; create: number; start: number; probe: number };
-  /** While set, every call is refused with RUNTIME_UNAVAILABLE: the engine is down, containers keep running. */
+  /** While true, the engine is down and rejects every call with RUNTIME_UNAVAILABLE. Containers keep running. */
   down: boolean;
   /** While set, the engine runs and refuses every call with this code. */
   refusal?: 'RUNTIME_PERMISSION' | 'RUNTIME_REFUSED' | 'RUNTIME_UNSUPPORTED';
   readonly sandboxes: Map<string, SandboxState & { node: string }>;
   readonly containers: Map<string, SimContainer>;
   readonly volumes: Map<string, Record<string, { content: Uint8Array; mode: number }>>;
-  /** Bytes in emptyDirs, by `podUid/name`. */
+  /** The bytes used by each emptyDir, keyed by `podUid/name`. */
   readonly emptyDirs: Map<string, number>;
-  /** The Pods that have a folder, with their notes. */
+  /** The uids of the Pods that have a folder, each with the note saved in it. */
   readonly podFolders: Map<string, string | undefined>;
-  /** The group that each path of the host was given to. */
+  /** The group id that was assigned to each host path. */
   readonly groups: Map<string, number>;
-  /** Newest first. */
+  /** The images that no container uses, newest first. */
   readonly unusedImages: string[];
   /** Paths of the host whose type differs from the type in a Pod's hostPath volume. */
   readonly badHostPaths: Set<string>;
@@ -74,7 +77,7 @@ export interface SimRuntimeHost {
   readonly listeners: Set<(event: RuntimeEvent) => void>;
   /** Every removal in order, for invariants: `container <podUid>/<name>`, `sandbox <podUid>`. */
   readonly removed: string[];
-  /** Pods one of whose containers was removed while it ran, newest last. */
+  /** The Pods that had a container removed while it was running, newest last. */
   readonly removedRunning: string[];
   next: number;
 }
@@ -146,7 +149,7 @@ export function emit(host: SimRuntimeHost, event: RuntimeEvent): void {
   for (const listener of host.listeners) listener(event);
 }
 
-/** Adds a line to one of the host's lists, which keep the newest ones. */
+/** Appends an item to one of the host's bounded lists, dropping the oldest item if the list is full. */
 export function record<T>(list: T[], line: T): void {
   list.push(line);
   if (list.length > REMOVED_KEPT) list.shift();
@@ -159,7 +162,7 @@ export function newId(host: SimRuntimeHost): string {
   return host.next.toString(16).padStart(12, '0');
 }
 
-/** How calls reach the engine: each takes a while, and an engine that is down refuses them. */
+/** Returns helpers for calls to the engine: each call takes some time, and an engine that is down rejects it. */
 export function callsTo(
   host: SimRuntimeHost,
   clock: Clock,

@@ -39,7 +39,7 @@ interface Access extends ReturnType<typeof callsTo> {
   node: string;
 }
 
-/** Lists show what this node made. */
+/** Creates a node's Runtime. Its lists show only the sandboxes and containers that this node created. */
 export function createSimRuntime(host: SimRuntimeHost, options: { clock: Clock; node: string }): Runtime {
   const access = { host, ...options, ...callsTo(host, options.clock) };
   return {
@@ -288,7 +288,7 @@ function session({ exitCode, output = '' }: { exitCode: number; output?: string 
 
 function failedSession(error: Error): ExecSession {
   const exited = Promise.reject(error);
-  exited.catch(() => undefined); // The caller gets the error where it awaits the end.
+  exited.catch(() => undefined); // The caller receives the error when it awaits the exit.
   return { ...session(), output: { pump: () => Promise.reject(error), cancel: () => undefined }, exited };
 }
 

@@ -37,7 +37,7 @@ export class StateChecks {
       const replica = process?.node.inspect();
       if (!replica) continue;
       replicas.push(replica);
-      // Only originals are checked: no member accepts a clone's messages, and if one did, their states would differ.
+      // Clones are not checked: no member accepts a clone's messages, and if one did, the states would differ.
       if (name === config.name) rafts.push(replica.raft);
     }
     for (const message of this.#checker.check(rafts)) this.#cluster.report({ kind: 'consensus', message });
@@ -65,16 +65,16 @@ export class StateChecks {
   }
 }
 
-/** A running hash over everything that happens: two runs of one seed must end with the same. */
+/** A running hash over all events. Two runs of one seed must end with the same hash. */
 export interface Trace {
   text(text: string): void;
   number(value: number): void;
   bytes(bytes: Uint8Array): void;
-  /** Eight hex digits. */
+  /** Returns the hash as eight hex digits. */
   digest(): string;
 }
 
-/** FNV-1a with 32 bits over all values in order. */
+/** Creates a trace that computes the 32-bit FNV-1a hash of all values in order. */
 export function createTrace(): Trace {
   let hash = FNV_START;
   const word = new Float64Array(1);
@@ -100,10 +100,10 @@ export function createTrace(): Trace {
   };
 }
 
-/** All rare situations that a search should meet, from the lists of the folders that report them. */
+/** All rare situations (marks) that a search should reach, collected from the modules that report them. */
 export const knownMarks: readonly string[] = [...RAFT_MARKS, ...STORE_MARKS, ...REPLICA_MARKS, ...WAL_MARKS];
 
-/** The situations that were not met. */
+/** Returns the known marks that were not reached. */
 export function marksMissed(met: Iterable<string>): string[] {
   const seen = new Set(met);
   return knownMarks.filter((mark) => !seen.has(mark));

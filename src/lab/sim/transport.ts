@@ -1,6 +1,6 @@
 /**
- * The Transport port of simulated nodes, and the handle by which faults reach it: latency,
- * partitions (both ways or one), places that crash.
+ * The Transport port of simulated nodes, and the controls for injecting network faults: latency, partitions (one-way or
+ * two-way) and host crashes.
  * Imports: ports, std.
  * Read next: connection.ts (connections), http.ts (the other port over the same fabric).
  */
@@ -15,19 +15,19 @@ const drainAboveBytes = 1024 * 1024;
 
 export interface SimNetwork {
   readonly fabric: Fabric;
-  /** The port of a new incarnation of this node. `host`: its address, apart from loopback. */
+  /** Returns the port for a new incarnation of this node. `host` is its non-loopback address. */
   of(name: string, clock: NodeClock, host?: string): Transport;
-  /** Nothing passes from `a` to `b` any more, and with `oneWay` false (the default) nothing back. */
+  /** Blocks traffic from `a` to `b`, and also from `b` to `a` unless `oneWay` is set. */
   partition(a: string, b: string, options?: { oneWay?: boolean }): void;
   heal(a: string, b: string): void;
   /** Heals only the direction from `from` to `to`. */
   healWay(from: string, to: string): void;
   healAll(): void;
-  /** The names of all places that have ever entered the network. */
+  /** The names of all hosts that have ever joined the network. */
   names(): string[];
-  /** Bulk links to this node are closed and refused, so that it gets no snapshots while small messages pass. */
+  /** Closes and refuses bulk links to this node, so that it gets no snapshots while small messages still pass. */
   refuseBulk(name: string, refused: boolean): void;
-  /** Replaces the next frame that comes to this node on a link by these bytes, as a broken program of a peer would send them. */
+  /** Replaces the next frame that this node receives with these bytes, as a buggy peer might send them. */
   garble(name: string, bytes: Uint8Array): void;
   setQuality(quality: Quality): void;
   crash(name: string, kind: 'power' | 'process'): void;
@@ -190,7 +190,8 @@ function linkOf(
   return {
     peer,
     send(frame) {
-      // A copy: the sender may use its buffer again, the receiver's is taken away after the call. (A Buffer's `slice` is none.)
+      // Copy the frame, because the sender may reuse its buffer and the receiver's is overwritten after the call. A
+      // Buffer's `slice` would not copy.
       end.send(new Uint8Array(frame), frame.length);
       if (end.bufferedBytes() > drainAboveBytes) wasFull = true;
     },

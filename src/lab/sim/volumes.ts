@@ -1,4 +1,4 @@
-/** Volumes of simulated Pods: values in the memory of their host. */
+/** The volumes of simulated Pods, stored as plain data in their host's memory. */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';

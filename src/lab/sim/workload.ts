@@ -1,6 +1,6 @@
 /**
- * Clients of a simulated cluster: writers that create and update under a revision, readers, and
- * watchers that resume on another node. Everything they saw becomes a history (history.ts).
+ * The clients of a simulated cluster: writers that create objects and update them conditionally on a revision, readers,
+ * and watchers that resume on another node. Their observations form a history (history.ts).
  * Owns: the history of a run.
  */
 import { ApiClient, configMapsPath, revisionOf, type TokenObject } from './api-client.ts';
@@ -13,11 +13,11 @@ export interface WorkloadOptions {
   writers: number;
   readers: number;
   watchers: number;
-  /** A client rests up to this long between two operations. */
+  /** The longest pause of a client between two operations. */
   thinkMs: number;
 }
 
-/** Updates go to the newest keys, so that writers meet. */
+/** The number of newest keys that updates go to, so that writers conflict. */
 const hotKeys = 6;
 /** A watch without events for this time is restarted, because a node without power does not close it. */
 const watchSilenceMs = 1500;
@@ -28,11 +28,11 @@ export interface Workload {
   readonly acknowledged: number;
   readonly unknown: number;
   start(): void;
-  /** No new writes and reads; watches continue. */
+  /** Stops new writes and reads. Watches continue. */
   stop(): void;
   /** Returns true if no request waits for an answer. */
   isIdle(): boolean;
-  /** A last write, tried until it is acknowledged; after it every watch has a last event to reach. */
+  /** Makes a final write, retried until it is acknowledged, which gives every watch a last event to reach. */
   mark(): void;
   /** Returns true if every watcher has reached the mark's revision. */
   isMarked(): boolean;
@@ -142,7 +142,7 @@ class Clients implements Workload {
     const metadata = { name: key, resourceVersion: String(revision) };
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { token: write.token } };
     await this.#finish(write, client.send('PUT', `${configMapsPath}/${key}`, object));
-    // After a refusal or without an answer the client reads the key before it tries again.
+    // After a rejection or no response, the client reads the key before it tries again.
     if (write.outcome !== 'ok') await this.#readKey(client, key);
   }
 
@@ -208,7 +208,7 @@ class Clients implements Workload {
   }
 }
 
-/** List, watch, and after every end watch on from the last revision, somewhere else. */
+/** A client that lists and then watches. Whenever its watch ends, it resumes from the last revision on another node. */
 class Watcher {
   readonly name: string;
   readonly #cluster: SimCluster;
@@ -250,7 +250,7 @@ class Watcher {
     }
     const completedMs = this.#cluster.world.nowMs();
     const seen = new Map((body as { items: TokenObject[] }).items.map((item) => [item.metadata.name, item]));
-    // A key that is not in the list was read as absent, like one that is was read as present.
+    // A list counts as a read of every key: keys that it contains were read as present, and the others as absent.
     const keys = new Set([
       ...this.#history.writes.filter(({ completedMs: done }) => (done ?? Infinity) < invokedMs).map(({ key }) => key),
       ...seen.keys(),

@@ -1,6 +1,6 @@
 /**
- * Plays a workload through the scheduler's own search, without nodes and clocks: a Pod arrives, is given a node or waits, and ends.
- * GPUs can be shared, which no kubelet does; the account of each GPU is kept here.
+ * Runs a workload through the scheduler's own node search, without real nodes or clocks: a Pod arrives, is assigned a
+ * node or waits, and finishes. GPUs can be shared, which no kubelet supports, so the usage of each GPU is tracked here.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -18,9 +18,12 @@ import { profileOf, profilesWith } from '#actors/scheduler/profiles.ts';
 import { Snapshot } from '#actors/scheduler/snapshot.ts';
 import { Fragments, SHARE, type GpuRequest, type Workload, type WorkloadNode, type WorkloadPod } from './workload.ts';
 
-/** What a policy sees besides the members of PolicyNode and PolicyPod. `requests.gpu` and `allocatable.gpu` are thousandths. */
+/**
+ * The node as a policy sees it: a PolicyNode with its GPUs. `requests.gpu` and `allocatable.gpu` are in thousandths of
+ * a GPU.
+ */
 export interface GpuNode extends PolicyNode {
-  /** What is free of each GPU, in thousandths. */
+  /** The free capacity of each GPU, in thousandths. */
   readonly gpus: readonly number[];
 }
 export interface GpuPod extends PolicyPod {
@@ -34,11 +37,11 @@ export interface WorkloadPolicy extends SchedulingPolicy {
     /** Free thousandths of a node's GPUs that an average Pod of the workload could not use. */
     fragments: (freeCpu: number, freeGpus: readonly number[]) => number;
   }) => void;
-  /** The index of the GPU; without this function it is the fullest that has enough. */
+  /** Returns the index of the GPU to use. Without this function, the fullest GPU with enough free capacity is used. */
   gpu?: (pod: GpuPod, node: GpuNode) => number;
 }
 
-/** Kinds of Pods that the search remembers; a workload has a few hundred. */
+/** The number of Pod shapes that the search caches. A workload has a few hundred. */
 const KINDS_MAX = 1000;
 const MODEL_LABEL = 'gpu-model';
 
@@ -47,7 +50,7 @@ interface Waiting {
   pod: WorkloadPod;
 }
 
-/** Runs the functions of a policy, so that their chance follows the seed. */
+/** Wraps calls to a policy's functions, so that their random numbers follow the seed. */
 type Own = <T>(act: () => T) => T;
 
 export function playWorkload(run: Run, workload: Workload, exported: unknown, own: Own): Outcome {
@@ -79,7 +82,10 @@ export function playWorkload(run: Run, workload: Workload, exported: unknown, ow
   };
 }
 
-/** Pods in random order, which never end, until `ask` times the cluster's GPUs (without GPUs: its cores) were asked for. */
+/**
+ * Submits never-ending Pods in random order, until the requests total `ask` times the cluster's GPUs (or its cores, if
+ * it has no GPUs).
+ */
 function fill(cluster: Cluster, { pods }: Workload, { ask, prng }: { ask: number; prng: Prng }): void {
   const { cpu, gpu } = cluster.offered;
   const sizeOf = (pod: WorkloadPod): number => (gpu > 0 ? pod.gpus.count * pod.gpus.share : pod.cpu);
@@ -100,7 +106,9 @@ function fill(cluster: Cluster, { pods }: Workload, { ask, prng }: { ask: number
   }
 }
 
-/** Pods at their own times. Those that do not fit wait, and are tried again in the order of their arrival when others end. */
+/**
+ * Submits Pods at their recorded times. Pods that do not fit wait, and are retried in arrival order when others finish.
+ */
 function replay(cluster: Cluster, { pods }: Workload, waitS: number[]): number {
   const arrivals = pods.toSorted((a, b) => a.arrivesS - b.arrivesS);
   const ends = new Ends();
@@ -110,7 +118,7 @@ function replay(cluster: Cluster, { pods }: Workload, waitS: number[]): number {
   const start = ({ info, pod }: Waiting): boolean => {
     if (!cluster.place(info)) return false;
     waitS.push(nowS - pod.arrivesS);
-    // A Pod that had to wait works as long as it did in the trace.
+    // A Pod that had to wait still runs for as long as it did in the trace.
     if (pod.endsS < Infinity) ends.add(nowS + pod.endsS - pod.arrivesS, info);
     return true;
   };
@@ -142,7 +150,7 @@ function replay(cluster: Cluster, { pods }: Workload, waitS: number[]): number {
   return lastS - began;
 }
 
-/** The ends that are to come, the next one first: a binary heap. */
+/** A binary heap of the upcoming Pod completions, earliest first. */
 class Ends {
   readonly #heap: { atS: number; info: PodInfo & GpuPod }[] = [];
 
@@ -188,10 +196,10 @@ class Cluster {
   readonly #policy: WorkloadPolicy | undefined;
   readonly #fragments: Fragments;
   readonly #used = { cpu: 0, memory: 0, gpu: 0 };
-  /** By Pod: its node, and which of the node's GPUs it has. */
+  /** The node of each Pod, and which of the node's GPUs it uses. */
   readonly #places = new Map<PodInfo, { node: GpuNode & NodeInfo; gpus: readonly number[] }>();
   readonly #nodes: (GpuNode & NodeInfo)[] = [];
-  /** What was in use and in fragments, each summed over the time. */
+  /** The used resources and the fragmentation, each integrated over time. */
   readonly #over = { cpu: 0, memory: 0, gpu: 0, fragments: 0, seconds: 0 };
 
   readonly #trace: Trace;
@@ -226,7 +234,7 @@ class Cluster {
     return Object.assign(podInfo(podOf(pod, round)), { gpus: pod.gpus });
   }
 
-  /** False: no node can take the Pod now. */
+  /** Places a Pod. Returns false if no node can take it now. */
   place(info: PodInfo & GpuPod): boolean {
     const found = findNode(info, this.#snapshot, this.#profile, this.#search).node as (GpuNode & NodeInfo) | undefined;
     if (found === undefined) return false;
@@ -248,7 +256,7 @@ class Cluster {
     for (const resource of RESOURCES) this.#used[resource] -= info.requests[resource] ?? 0;
   }
 
-  /** Counts the state as it has been for `seconds`. */
+  /** Accumulates the current state for a duration of `seconds`. */
   pass(seconds: number): void {
     if (seconds <= 0) return;
     for (const resource of RESOURCES) this.#over[resource] += seconds * this.#used[resource];
@@ -256,7 +264,7 @@ class Cluster {
     this.#over.seconds += seconds;
   }
 
-  /** Of a time, on average; without one, as it is. */
+  /** Returns the measures averaged over the elapsed time, or for the current state if no time has elapsed. */
   measures(overS: number): Record<string, number> {
     if (overS === 0 || this.#over.seconds === 0) this.pass(1);
     const part = (amount: number, offered: number): number => (100 * amount) / this.#over.seconds / offered;
@@ -293,7 +301,7 @@ class Cluster {
   }
 }
 
-/** A node may have enough of all its GPUs together, and of none enough. */
+/** A filter for shared GPUs: a node may have enough free capacity in total, but not on any single GPU. */
 const sharedGpus: Plugin = {
   name: 'SharedGpus',
   remembered: ['filter'],

@@ -1,7 +1,7 @@
 /**
- * A workload for the scheduler alone: Pods with arrivals and ends, and the nodes they are for, from two files. The columns are
- * those of Alibaba's public traces of GPU clusters (cluster-trace-gpu-v2023).
- * Owns: the files' form, the order of arrivals, the account of shared GPUs.
+ * A workload for the scheduler alone: Pods with arrival and end times, and the nodes for them, read from two files. The
+ * columns are those of Alibaba's public traces of GPU clusters (cluster-trace-gpu-v2023).
+ * Owns: the file format, the order of arrivals, the accounting of shared GPUs.
  * Imports: the scheduler, which decides. Never: files, clocks, nodes.
  * Read next: play.ts.
  */
@@ -11,21 +11,21 @@ import { createPrng } from '#src/lab/sim/random.ts';
 
 export interface WorkloadPod {
   name: string;
-  /** Thousandths of a core. */
+  /** The CPU request, in millicores. */
   cpu: number;
   memoryMib: number;
   gpus: GpuRequest;
-  /** Models of GPUs that it accepts; empty: all. */
+  /** The GPU models that the Pod accepts; empty means all. */
   models: readonly string[];
-  /** Seconds. */
+  /** The arrival time, in seconds. */
   arrivesS: number;
   endsS: number;
 }
 
-/** Whole GPUs, or a share of one. */
+/** A request for whole GPUs, or for a share of one. */
 export interface GpuRequest {
   count: number;
-  /** Thousandths of each. */
+  /** The requested share of each GPU, in thousandths. */
   share: number;
 }
 
@@ -46,13 +46,13 @@ export const SHARE = 1000;
 const ROWS_MAX = 1_000_000;
 const GPUS_MAX = 64;
 
-/** The nodes of a drawn workload, and how many Pods it has for each. */
+/** The number of nodes in a generated workload. `DRAWN_PODS_A_NODE` is the number of Pods per node. */
 const DRAWN_NODES = 60;
 const DRAWN_PODS_A_NODE = 8;
 
 /**
- * A workload for trying things out: nodes with 2 or 8 GPUs, and Pods of which most ask for a share of a GPU or for a whole one. Its
- * kinds are made up.
+ * Generates a synthetic workload for experimenting: nodes with 2 or 8 GPUs, and Pods that mostly request a share of a
+ * GPU or a whole one.
  */
 export function drawWorkload(seed: number): Workload {
   const prng = createPrng(seed, 'lab/workload/drawn');
@@ -73,7 +73,10 @@ export function drawWorkload(seed: number): Workload {
   return { nodes, pods };
 }
 
-/** Faults: LAB_WORKLOAD names the file, the line, the column and its value. */
+/**
+ * Parses a workload from its Pod and node files. Faults: LAB_WORKLOAD, naming the file, the line, the column and its
+ * value.
+ */
 export function readWorkload(pods: { path: string; text: string }, nodes: { path: string; text: string }): Workload {
   return {
     nodes: rowsOf(nodes, ['cpu_milli', 'memory_mib']).map((row, i) => ({
@@ -152,8 +155,8 @@ function rowsOf({ path, text }: { path: string; text: string }, needed: readonly
 }
 
 /**
- * Measures fragments as Weng et al. do (USENIX ATC 2023, section 3): of the free GPUs of a node, the part that a Pod of this
- * workload could not use, on average over its Pods.
+ * Measures GPU fragmentation as Weng et al. do (USENIX ATC 2023, section 3): the part of a node's free GPU capacity
+ * that a Pod of this workload could not use, averaged over the workload's Pods.
  */
 export class Fragments {
   readonly #kinds: readonly { cpu: number; count: number; share: number; part: number }[];
@@ -168,7 +171,10 @@ export class Fragments {
     });
   }
 
-  /** Thousandths of GPUs. `free` has what is free of each GPU of a node, `cpu` what is free of its cores. */
+  /**
+   * Returns a node's fragmentation in thousandths of a GPU. `free` is the free capacity of each of its GPUs, and `cpu`
+   * its free CPU.
+   */
   of(cpu: number, free: readonly number[]): number {
     const key = `${cpu} ${free.join()}`;
     const known = this.#known.get(key);

@@ -1,6 +1,6 @@
 /**
- * Invariants of a group, checked after every event (docs/developers/simulator.md). A node is checked only when it has changed, so that other
- * events cost nothing.
+ * The invariants of a Raft group, checked after every event (docs/developers/simulator.md). A node is checked only when
+ * it has changed, so that other events cost nothing.
  */
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';
@@ -23,7 +23,7 @@ interface Seen {
   lastTerm: number;
 }
 
-/** A promise of a follower: its log up to here is durable and equals its leader's. */
+/** A follower's acknowledgement, which promises that its log is durable and matches the leader's up to this entry. */
 interface Promised {
   index: number;
   term: number;
@@ -34,17 +34,17 @@ export class GroupChecks {
   readonly #elected: (leader: Raft) => void;
   readonly #checker = createClusterChecker();
   readonly #seen = new Map<NodeId, Seen>();
-  /** Terms that had a leader. */
+  /** The leader of each term that had one. */
   readonly leaders = new Map<number, NodeId>();
   /** The hash of the state at each applied index, from the node that applied it first. */
   readonly #hashes = new Map<number, { hash: number; by: NodeId }>();
   /** The term of each committed entry. */
   readonly #committed = new Map<number, number>();
-  /** Of a protocol of one's own: what was proposed, and what was decided in each place. */
+  /** For a custom protocol: the fingerprints of proposed commands. `#decided` has the command decided in each slot. */
   readonly #proposed = new Set<number>();
   readonly #decided = new Map<number, { hash: number; by: NodeId }>();
   readonly #promised = new Map<NodeId, Promised[]>();
-  /** The vote of a node in a term, and the newest term it has sent to anyone. */
+  /** The latest vote of each node. `#reported` has the newest term that each node has sent to anyone. */
   readonly #votes = new Map<NodeId, { term: number; candidate: NodeId }>();
   readonly #reported = new Map<NodeId, number>();
   readonly #lostWrites = new Set<NodeId>();
@@ -52,7 +52,7 @@ export class GroupChecks {
   /** Members of any committed configuration. */
   readonly #everMembers = new Set<NodeId>();
   #commitMax = 0;
-  /** The number of checks of changed nodes, votes and promises. */
+  /** The number of checks performed on changed nodes, votes and acknowledgements. */
   done = 0;
   /** The number of committed configurations. */
   configurations = 0;
@@ -75,7 +75,10 @@ export class GroupChecks {
     if (!group.isForeign) group.network.arriving = (delivery) => this.#voteRules.arriving(delivery);
   }
 
-  /** A protocol of one's own decides only what a client has proposed, and every member the same in the same place. */
+  /**
+   * Records a proposal, to check that a custom protocol decides only proposed commands and that all members decide the
+   * same command in each slot.
+   */
   proposed(command: Uint8Array): void {
     this.#proposed.add(fingerprint(command));
   }
@@ -92,7 +95,7 @@ export class GroupChecks {
     this.#commitMax = Math.max(this.#commitMax, slot);
   }
 
-  /** All that holds for every protocol: equal states after equal commands. */
+  /** Checks the only invariant that holds for every protocol: the same commands lead to the same state. */
   #afterForeignEvent(): void {
     for (const { id, process } of this.#group.running()) {
       const { store, raft } = process.replica;
@@ -169,8 +172,9 @@ export class GroupChecks {
   }
 
   /**
-   * A node may lack an entry that it has acknowledged in two cases: it knows of damage up to that entry, or its disk has lost its last write
-   * and it is in doubt up to that entry. Neither excuses a lost term or vote.
+   * Returns true if the node is excused for missing an entry that it acknowledged. There are two cases: the node knows
+   * of damage up to that entry, or its disk lost the last write and the node is in doubt up to that entry. Neither
+   * excuses a lost term or vote.
    */
   #knowsOfLoss({ id, impaired, lostTo, doubt }: Raft, { index, term }: Promised): boolean {
     if (impaired && index <= lostTo.index) return true;
@@ -178,12 +182,15 @@ export class GroupChecks {
     return !endsBefore({ index, term }, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
   }
 
-  /** The disk of this node has lost the last write that it had called durable. */
+  /** Records that this node's disk has lost the last write that it had reported as durable. */
   lostLastWrite(id: NodeId): void {
     this.#lostWrites.add(id);
   }
 
-  /** Forgets the promises of a node whose disk has lost them without a trace, while a majority without it keeps them all (rot.ts). */
+  /**
+   * Forgets the promises of a node whose disk has lost them undetectably, while a majority of other nodes still holds
+   * them all (fake-syncs.ts).
+   */
   forgive(id: NodeId): void {
     this.#promised.delete(id);
     this.#votes.delete(id);
@@ -195,7 +202,7 @@ export class GroupChecks {
     return (this.#votes.get(id)?.term ?? 0) >= term;
   }
 
-  /** Checks that no other entry was committed in the place of a change that its leader has reported as done. */
+  /** Checks that no other entry was committed at the index of a change that its leader has reported as done. */
   reportedDone(id: NodeId, { index, term }: Promised): void {
     const committed = this.#committed.get(index) ?? term;
     if (committed !== term)
@@ -219,7 +226,8 @@ export class GroupChecks {
   #changed(node: GroupNode, raft: Raft, seen: Seen | undefined): void {
     if (raft.role === 'leader' && !this.leaders.has(raft.currentTerm)) {
       this.leaders.set(raft.currentTerm, raft.id);
-      // A candidate requests votes while it writes its own vote, on which the others rely once it leads.
+      // A candidate requests votes while its own vote is still being written. Others rely on that vote only once the
+      // candidate is leader.
       this.#vote(raft.id, raft.currentTerm, raft.id);
       this.#elected(raft);
       this.#group.trace.text(`leader ${raft.id} ${raft.currentTerm}`);
@@ -245,7 +253,7 @@ export class GroupChecks {
       for (const id of membersOf(configurationOf(entry))) this.#everMembers.add(id);
     }
     const term = log.termAt(commitIndex);
-    // Every founder writes the first entry for itself, already committed.
+    // Skip entry 1: every founding member writes it locally as already committed.
     if (term === undefined || from > commitIndex || commitIndex === 1) return;
     const rafts: Raft[] = [];
     for (const node of this.#group.nodes.values()) if (node.raft !== undefined) rafts.push(node.raft);
@@ -266,7 +274,7 @@ export class GroupChecks {
     );
   }
 
-  /** Equal indexes, equal states. */
+  /** Checks that nodes with the same applied index have the same state hash. */
   checkState(id: NodeId, store: { appliedIndex: number; stateHash(): number }): void {
     const { appliedIndex } = store;
     const hash = store.stateHash();
@@ -280,7 +288,7 @@ export class GroupChecks {
     }
   }
 
-  /** Notes votes and acknowledgements as they leave a node, because others rely on them from then on. */
+  /** Records votes and acknowledgements as they leave a node, because other nodes rely on them from then on. */
   #observe({ from, to, channel, message }: Delivery): void {
     if (channel !== 'raft' || this.#group.isForeign) return;
     const raftMessage = message as Message;
@@ -293,7 +301,7 @@ export class GroupChecks {
     const grants = raftMessage.type === 'voteReply' && raftMessage.granted;
     if (grants && !raftMessage.preVote) this.#vote(from, raftMessage.term, to);
     if ((grants || raftMessage.type === 'vote') && !raftMessage.preVote) this.#group.suspect(from);
-    // Answers to heartbeats promise nothing for the future, so they need not wait for the disk.
+    // Heartbeat replies promise nothing about the future, so they need not wait for the disk.
     if (raftMessage.type === 'appendReply' && raftMessage.term > (this.#reported.get(from) ?? 0))
       this.#reported.set(from, raftMessage.term);
   }

@@ -1,7 +1,8 @@
 /**
- * Clients of a group: they propose raw transactions at some node, read and watch, move on when a node fails, and record
- * what they saw for the checkers. A request without an answer stays open: it may take effect at any later time.
- * Read next: workload.ts (who they are, and the checkers), watches.ts, special-clients.ts.
+ * The simulated clients of a Raft group. They propose raw transactions at some node, read and watch, switch nodes when
+ * one fails, and record their observations for the checkers. A request without a response stays open, because it may
+ * take effect at any later time.
+ * Read next: workload.ts (the kinds of client, and the checkers), watches.ts, special-clients.ts.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
@@ -12,11 +13,11 @@ import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
 
 const deadlineMs = 1500;
-/** How much longer a client waits than the node that it asked. */
+/** How much longer a client waits than the deadline that it gave the node. */
 const graceMs = 1000;
 const retryMs = 40;
 
-/** Faults with which a node says that nothing was proposed. */
+/** The fault codes that guarantee that nothing was proposed. */
 const refusals = [
   'REPLICA_NO_LEADER',
   'REPLICA_OVERLOADED',
@@ -27,13 +28,13 @@ const refusals = [
 
 export type Answer<T> = { type: 'ok'; value: T } | { type: 'refused' } | { type: 'unknown' };
 
-/** The parts that all clients of a run share. */
+/** The state that all clients of a run share. */
 export interface ClientWorld {
   readonly group: SimGroup;
-  /** The next place in the order of all beginnings and ends. */
+  /** Returns the next logical timestamp, which orders the starts and ends of all requests. */
   readonly tick: () => number;
   readonly counts: { acknowledged: number; refused: number; unknown: number; reads: number; events: number };
-  /** Requests without an answer, with the asked process. */
+  /** The unanswered requests, each with the process to which it was sent. */
   readonly open: Map<number, { process: GroupProcess; sinceMs: number; what: string }>;
 }
 
@@ -49,7 +50,7 @@ export class Client {
     this.prng = world.group.prng.fork(`client/${name}`);
   }
 
-  /** Calls `next` after a time that the seed draws. */
+  /** Calls `next` after a think time drawn from the seed. */
   later(next: () => void): void {
     const { knobs, world } = this.world.group;
     const { thinkMs, idleMs = 0 } = knobs.clients;
@@ -88,7 +89,10 @@ export class Client {
     );
   }
 
-  /** The process that this client asks. The client changes to another node when that one is down, and now and then. */
+  /**
+   * Returns the process to which this client sends requests. The client switches nodes when its node is down, and
+   * occasionally at random.
+   */
   process(): (GroupProcess & { replica: Replica }) | undefined {
     if (this.#process !== undefined && !this.#process.dead && !this.prng.chance(0.05)) return this.#process;
     const running = [...this.world.group.running()];
@@ -138,7 +142,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const nothing = new Uint8Array(0);
 
-/** A put of a text that the store ends with its revision; `pad` bytes make it big. */
+/** Builds the value of a put: a text, after which the store inserts the revision, and `padBytes` of padding. */
 export function textOf(text: string, padBytes = 0): { head: Uint8Array; tail: Uint8Array } {
   return { head: encoder.encode(`${text}|`), tail: padBytes > 0 ? new Uint8Array(padBytes).fill(120) : nothing };
 }

@@ -10,7 +10,7 @@ const leaderChance = 0.5;
 const aloneChance = 0.7;
 const maxSlowSyncMs = 400;
 const maxLooksToStall = 40;
-/** The longest other work before a turn of a loaded node. */
+/** The longest background work before an event-loop turn of an overloaded node. */
 const maxWorkMs = 50;
 const maxWallJumpMs = 20_000;
 const maxDriftPpm = 100_000;
@@ -19,7 +19,7 @@ const maxCallsToCrash = 60;
 const membersMax = 9;
 /** The limit for the number of nodes in a run. */
 const nodesMax = 40;
-/** The types of messages that the fault `filter` drops, by its amount. */
+/** The message types that the `filter` fault can drop, indexed by the fault's `amount`. */
 export const filtered = [
   'append',
   'appendReply',
@@ -45,7 +45,7 @@ export class FaultDraw {
     return 5 + this.#prng.below(this.#group.knobs.faultEveryMs);
   }
 
-  /** Undefined when there is no victim. */
+  /** Draws the next fault; undefined if it has no possible victim. */
   draw(atMs: number): FaultRecord | undefined {
     const { knobs } = this.#group;
     const kind = drawKind(this.#prng, knobs.weights);
@@ -97,7 +97,7 @@ export class FaultDraw {
     }
   }
 
-  /** The first victim is the one that the fault hits; the others take part in it. */
+  /** Chooses the nodes of a fault. The first is the victim; the others are also involved. */
   #victims(kind: FaultKind): NodeId[] {
     const group = this.#group;
     const { knobs } = group;
@@ -153,7 +153,7 @@ export class FaultDraw {
     }
   }
 
-  /** The name of a new node. */
+  /** Returns the name for a new node, or an empty list if no node can be added. */
   #newcomer(configuration: { voters: NodeId[]; learners: NodeId[] } | undefined): NodeId[] {
     const { nodes } = this.#group;
     if (configuration === undefined || configuration.voters.length + configuration.learners.length >= membersMax)

@@ -1,7 +1,7 @@
 /**
- * Causes the faults of a group, drawn during the run or played from a list of records. Every fault is recorded, so that a run can
- * be repeated without some of them.
- * Read next: fault-draw.ts (which comes next), network-faults.ts, machine-faults.ts.
+ * Injects faults into a Raft group. They are either drawn during the run or replayed from a list of records. Every
+ * fault is recorded, so that a run can be repeated without some of them.
+ * Read next: fault-draw.ts (choosing the next fault), network-faults.ts, machine-faults.ts.
  */
 import { presentName, type FaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -30,17 +30,17 @@ export class GroupFaults {
   readonly #faults: Faults<FaultRecord>;
   readonly #rot: Rot;
   #trickles = true;
-  /** The nodes whose faults have ended while those of the others stay. */
+  /** The nodes whose faults have been healed while the faults of the other nodes continue. */
   healed: readonly NodeId[] | undefined;
 
-  /** With `script` these faults happen at their times, and none are drawn. */
+  /** If `script` is given, its faults are injected at their recorded times and none are drawn. */
   constructor(group: SimGroup, script?: readonly FaultRecord[]) {
     this.#group = group;
     const drawn = new FaultDraw(group);
     this.#faults = new Faults(group.world, {
       waitMs: () => drawn.waitMs(),
       draw: (atMs) => drawn.draw(atMs),
-      // A shortened list may name nodes that never joined.
+      // A shrunk script may name nodes that never joined.
       isPossible: ({ kind, nodes }) => kind === 'join' || nodes.every((id) => group.nodes.has(id)),
       begin: (fault) => this.#begin(fault),
     });
@@ -65,7 +65,7 @@ export class GroupFaults {
     if (this.#script !== undefined || this.#group.knobs.faultEveryMs > 0) this.#faults.start(this.#script);
   }
 
-  /** Begins no new faults; present ones stay. */
+  /** Stops injecting new faults. Active faults continue. */
   stop(): void {
     this.#faults.stop('staying');
   }
@@ -82,11 +82,12 @@ export class GroupFaults {
     for (const from of core)
       for (const to of core) while (isMended(from, to) && network.isCut(from, to)) network.heal(from, to);
     for (const id of core) this.#mend(id);
-    // A leader outside of the core whose clock is frozen never notices that its disk fails, and the core would follow it forever.
+    // A leader outside the healed core whose clock is frozen never notices that its disk is failing, and the core would
+    // follow it forever.
     for (const { process } of this.#group.running()) if (takesNothing(process)) process.clock.thaw();
   }
 
-  /** Writes a little from time to time, so that states are compared also without clients. */
+  /** Makes a small write periodically, so that states are compared even without clients. */
   trickle(): void {
     this.#rot.write();
     if (this.#trickles) this.#group.world.after(trickleMs, () => this.trickle());
@@ -123,7 +124,7 @@ export class GroupFaults {
     this.#faults.endPresent();
   }
 
-  /** Returns what ends the fault. */
+  /** Begins a fault and returns a function that ends it. */
   #begin(record: FaultRecord): () => void {
     const { kind, nodes, lastsMs, amount } = record;
     const [victim = ''] = nodes;
@@ -134,7 +135,7 @@ export class GroupFaults {
     return end ?? ((): void => undefined);
   }
 
-  /** Faults that end processes; undefined: the kind is none of these. */
+  /** Begins a fault that terminates processes. Returns undefined for other kinds of fault. */
   #endProcesses({ kind, nodes }: FaultRecord): (() => void) | undefined {
     const group = this.#group;
     const [victim = ''] = nodes;
@@ -160,7 +161,7 @@ export class GroupFaults {
   }
 }
 
-/** The limit for a stop. Without a successor and with a hung disk a replica takes about 5 s. */
+/** The time limit for a graceful stop. A replica with no successor and a hung disk takes about 5 s. */
 const stopMs = 8000;
 
 /** Stops nodes as SIGTERM does, while other faults happen: a leader hands over, the log is closed, and the process ends. */
@@ -172,7 +173,7 @@ class Stops {
     this.#group = group;
   }
 
-  /** Returns a function that starts the nodes again, each after its end. */
+  /** Stops the nodes. Returns a function that restarts each node once it has exited. */
   begin(nodes: readonly NodeId[]): () => void {
     const group = this.#group;
     let isOver = false;
@@ -219,7 +220,7 @@ class Stops {
 }
 
 const promoteDeadlineMs = 3000;
-/** How long a removed node keeps running before it is switched off for good. */
+/** How long a removed node keeps running before it is shut down permanently. */
 const removedLivesMs = 2000;
 
 /** Changes of members, leader and addresses while other faults happen. */
@@ -230,14 +231,16 @@ class MemberFaults {
     this.#group = group;
   }
 
-  /** Sends an operator's request to the leader. The checks show its result. These faults have no end. */
+  /**
+   * Sends an operator's request to the leader; the invariant checks verify the result. These faults need no undoing.
+   */
   change(kind: FaultKind, nodes: readonly NodeId[], amount: number): void {
     const group = this.#group;
     const [victim = ''] = nodes;
     const { world } = group;
     const replica = group.leader()?.process.replica;
     const ask = (begin: () => Promise<unknown>): void => {
-      // The request was refused or has no answer. An operator would check the members again.
+      // The request was rejected or got no response. An operator would check the members again.
       begin().catch(() => undefined);
     };
     if (kind === 'join' && !group.nodes.has(victim)) {
@@ -245,7 +248,7 @@ class MemberFaults {
       group.start(victim);
     }
     if (!replica) return;
-    // A change that is accepted is the last entry of the leader's log at once.
+    // An accepted change immediately becomes the last entry of the leader's log.
     const committed = async (change: Promise<void>): Promise<void> => {
       const { lastIndex: index, lastTerm: term } = replica.raft.log;
       await change;
@@ -275,7 +278,7 @@ class MemberFaults {
     });
   }
 
-  /** Switches off nodes that are no members according to the newest leader, as an operator would. */
+  /** Shuts down the nodes that the newest leader does not list as members, as an operator would. */
   retireStrangers(): void {
     const group = this.#group;
     const configuration = group.leader()?.process.replica.raft.configuration;
@@ -295,11 +298,11 @@ class MemberFaults {
 }
 
 /**
- * All processes are killed at once, and one disk has lost the end of the last write that it had acknowledged. All other members of
- * the quorum still have each committed entry, so no acknowledged write is lost, as long as the voters return and no second disk does
- * the same before the first loss is settled.
- * The write of a vote alone is spared, because nothing would show its loss. So is a write that the log has noted: its loss is damage
- * (rot.ts).
+ * A fault in which all processes are killed at once, and one disk loses the end of the last write that it acknowledged.
+ * The other members of the quorum still have every committed entry, so no acknowledged write is lost, provided that the
+ * voters return and no second disk loses a write before the first loss is resolved.
+ * A write that holds only a vote is spared, because its loss would be undetectable. So is a write that the log has
+ * marked as synced, because losing it counts as corruption (corruption.ts).
  */
 class LostWrites {
   readonly #group: SimGroup;
@@ -315,10 +318,10 @@ class LostWrites {
     const last = this.#last;
     const wasSettled = last === undefined || running.some(({ id, raft }) => id === last && raft?.doubt === undefined);
     const raft = group.nodes.get(victim)?.raft;
-    // A write after the entries of a term contains no vote.
+    // Once the log has entries of the current term, the last write contains no vote.
     const isOfTerm = raft !== undefined && raft.currentTerm === raft.log.lastTerm;
     for (const { id } of running) group.crash(id, 'process');
-    // The decision about the last lost write may not have reached the disk.
+    // The resolution of the previous lost write may not have reached the disk yet.
     const isSettled = wasSettled && (last === undefined || !this.#isNoted(last));
     if (isSettled && isOfTerm && this.#lose(victim)) {
       this.#last = victim;
@@ -339,7 +342,7 @@ class LostWrites {
   }
 }
 
-/** A recorded case with the names that faults have today. */
+/** Updates the fault names in a recorded case to the current names. */
 export function withPresentNames<T extends { faults?: FaultRecord[]; knobs: { weights: object } }>(found: T): T {
   const { faults, knobs } = found;
   const weights = Object.fromEntries(

@@ -16,7 +16,7 @@ export interface GroupProcess {
   readonly clock: NodeClock;
   readonly disk: SimDisk;
   readonly log: SimLog;
-  /** Undefined while its disk is being read. */
+  /** The replica; undefined while the process is still reading its disk. */
   replica: Replica | undefined;
   dead: boolean;
 }
@@ -25,18 +25,21 @@ export interface GroupNode {
   readonly id: NodeId;
   medium: DiskMedium | undefined;
   incarnations: number;
-  /** Undefined while the node is down. */
+  /** The node's process; undefined while the node is down. */
   process: GroupProcess | undefined;
   /** The newest Raft core of the node, for checks while the node is down. */
   raft: Raft | undefined;
   /** True for a node that never runs again, because it was removed or its disk is lost. */
   retired: boolean;
-  /** True if the node's first start has written the beginning of the group to its disk. */
+  /** True if the node's first start has written the group's initial state to its disk. */
   born: boolean;
   /** True for the first members; false for nodes that join later. */
   readonly founder: boolean;
   readonly fatals: string[];
-  /** The command versions of an older program that runs on the node for a while; undefined: those of this program. */
+  /**
+   * The command versions of an older release that the node is temporarily running; undefined means this release's
+   * versions.
+   */
   commands: { min: number; max: number } | undefined;
 }
 
@@ -49,13 +52,13 @@ export interface GroupState {
   readonly network: PlainNetwork;
   readonly knobs: Knobs;
   readonly nodes: ReadonlyMap<NodeId, GroupNode>;
-  /** True for a protocol of one's own: only what holds for every protocol is checked. */
+  /** True if the group runs a custom protocol, so that only protocol-independent invariants are checked. */
   readonly isForeign: boolean;
-  /** False when an experiment changes the rule for votes. */
+  /** False if an experiment overrides the rule for granting votes. */
   readonly favoursAsEver: boolean;
   /** Nodes whose process has a running replica. */
   running(): Iterable<RunningNode>;
-  /** Tests what a power cut would leave of a node that has just made a new promise. */
+  /** Schedules a power-cut test for a node that has just made a promise to other nodes, such as a vote. */
   suspect(id: NodeId): void;
   report(violation: Violation): void;
 }

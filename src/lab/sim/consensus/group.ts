@@ -1,9 +1,10 @@
 /**
- * Replicas (src/consensus/replica) of one group on simulated clocks, disks and a plain network: the parts of a node below its API server,
- * which run many times faster than whole nodes. Everything is synchronous between two events.
- * Owns: the life of each node; its disk outlasts its processes.
+ * A simulated Raft group: replicas (src/consensus/replica) on simulated clocks and disks and a simple network. These
+ * are the parts of a node below its API server, and they run many times faster than complete nodes. Everything between
+ * two events is synchronous.
+ * Owns: the lifecycle of each node; its disk outlives its processes.
  * Imports: ports, std, replica, wire's interfaces.
- * Read next: run.ts (a whole run of a seed), checks.ts (checked after every event), faults.ts, workload.ts.
+ * Read next: run.ts (a complete run of a seed), checks.ts (checked after every event), faults.ts, workload.ts.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
@@ -31,14 +32,17 @@ import { Promises } from './promises.ts';
 import type { Knobs } from './knobs.ts';
 import { PlainNetwork } from './network.ts';
 
-/** A process that ended by itself is started again after this, as a supervisor does. */
+/** The delay before a process that exited by itself is restarted, as a supervisor would restart it. */
 const restartMs = 300;
 const linesShown = 12;
 /** The number of events between two tests of a power cut. */
 const stepsToCut = 2048;
 const suspectsMax = 3;
 const snapshotsToCut = 4;
-/** Without new faults a group needs some thousand events to come to rest, and its clients cause a few in each ms. */
+/**
+ * The event budget after faults have ended. A group needs a few thousand events to settle, and its clients cause a few
+ * more per ms.
+ */
 const calmStepsMax = 200_000;
 const calmStepsPerMs = 20;
 export const addressOf = (id: NodeId): string => `${id}:1`;
@@ -48,9 +52,12 @@ export interface GroupOptions {
   knobs: Knobs;
   host: SimHost;
   mutations?: readonly ReplicaMutation[];
-  /** Rules for every member. Missing ones are those of this release. */
+  /** Raft rule overrides for every member. Rules that are not given are those of this release. */
   rules?: Partial<RaftRules> | undefined;
-  /** A protocol of one's own in the place of the replica's Raft. Members then stay the same, and rules of Raft are not checked. */
+  /**
+   * A custom protocol that replaces the replica's Raft. Membership is then fixed, and Raft's invariants are not
+   * checked.
+   */
   core?: CoreMaker | undefined;
   /** False leaves out the tests of power cuts, which take most of a run's time. */
   powerCuts?: boolean;
@@ -76,14 +83,14 @@ export class SimGroup extends HostedStage implements GroupState {
   crashes = 0;
   /** The number of saved and installed snapshots, and of logs with a torn end. */
   readonly told = { saved: 0, installed: 0, torn: 0 };
-  /** Nodes whose disk now acknowledges syncs without doing them. */
+  /** The nodes whose disk currently acknowledges syncs without performing them. */
   readonly lying = new Set<NodeId>();
   /** How often a disk has lost data that it had acknowledged. */
   lost = 0;
   /** The number of events so far. */
   steps = 0;
   #completions = 0;
-  /** What the cores of one's own have written, by node. */
+  /** The records that custom protocol cores have written, keyed by node. */
   readonly #records = new Map<NodeId, unknown[]>();
   readonly #suspects = new Set<NodeId>();
   #cuts = 0;
@@ -95,7 +102,7 @@ export class SimGroup extends HostedStage implements GroupState {
     super(options.host);
     this.#options = options;
     this.world = options.world ?? createWorld();
-    // A member that fails because of a broken rule has made no mistake.
+    // A member that fails because an experiment's rule is broken is reported as a rule violation, not as a bug.
     this.#rules = checkedRules(options.rules, ({ message }) => this.report({ kind: 'rule', message }));
     this.knobs = options.knobs;
     this.prng = createPrng(options.seed);
@@ -107,12 +114,12 @@ export class SimGroup extends HostedStage implements GroupState {
     for (const id of this.#founders) this.add(id, true);
   }
 
-  /** Returns true if the members run a protocol of one's own. */
+  /** Returns true if the members run a custom protocol. */
   get isForeign(): boolean {
     return this.#options.core !== undefined;
   }
 
-  /** Returns true if members choose whom to vote for as the release does. */
+  /** Returns true if members grant votes by this release's rule. */
   get favoursAsEver(): boolean {
     return this.#options.rules?.favours === undefined;
   }
@@ -129,12 +136,12 @@ export class SimGroup extends HostedStage implements GroupState {
     return sum;
   }
 
-  /** Nodes with a process whose replica takes part. */
+  /** Yields the nodes that have a running replica. */
   *running(): Generator<RunningNode> {
     for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningNode;
   }
 
-  /** The leader of the newest term, if one leads. */
+  /** Returns the leader with the highest term, if there is one. */
   leader(): RunningNode | undefined {
     let best: RunningNode | undefined;
     for (const node of this.running()) {
@@ -275,7 +282,9 @@ export class SimGroup extends HostedStage implements GroupState {
     };
   }
 
-  /** Gives this node other work of up to `workMs` before each turn; the default is that of the whole run. */
+  /**
+   * Gives this node up to `workMs` of background work before each event-loop turn. The default is the run's setting.
+   */
   load(id: NodeId, workMs = this.knobs.workMs ?? 0): void {
     const prng = this.prng.fork(`${id}/work`);
     this.nodes.get(id)?.process?.clock.load(workMs === 0 ? undefined : () => (workMs * (8 + prng.below(3))) / 10);
@@ -291,7 +300,7 @@ export class SimGroup extends HostedStage implements GroupState {
     if (message.startsWith('cut a batch that was not wholly written')) this.told.torn += 1;
   }
 
-  /** The process ends itself; a supervisor starts it again. */
+  /** Handles a process that exits by itself, and restarts it as a supervisor would. */
   #ended(node: GroupNode, process: GroupProcess, error: unknown): void {
     if (process.dead) return;
     const why = messageOf(error);
@@ -316,7 +325,8 @@ export class SimGroup extends HostedStage implements GroupState {
     const node = this.nodes.get(id);
     const process = node?.process;
     if (!node || !process) return;
-    // A disk that acknowledges syncs without doing them loses its power only when no promise depends on it alone (rot.ts).
+    // A disk that fakes its syncs loses power only when no promise depends on it alone (fake-syncs.ts), so kill only
+    // the process here.
     if (this.lying.has(id)) kind = 'process';
     this.trace.text(`crash ${id} ${kind}`);
     process.dead = true;
@@ -335,7 +345,10 @@ export class SimGroup extends HostedStage implements GroupState {
     this.#checkBound();
   }
 
-  /** Bounds the number of events from now on. Where messages multiply, a wait of some virtual seconds would take hours. */
+  /**
+   * Limits the number of events from now on. If messages multiply, a wait of a few virtual seconds would otherwise take
+   * hours.
+   */
   boundEvents(isBounded: boolean): void {
     this.#boundSince = isBounded ? { steps: this.steps, ms: this.world.nowMs() } : undefined;
   }
@@ -345,7 +358,7 @@ export class SimGroup extends HostedStage implements GroupState {
     if (since === undefined) return;
     const steps = this.steps - since.steps;
     const ms = this.world.nowMs() - since.ms;
-    // What the faults have left under way may be as much as all that came before.
+    // The backlog left by the faults may need as many events as the whole run before it.
     if (steps <= calmStepsMax + since.steps + calmStepsPerMs * ms) return;
     this.#boundSince = undefined;
     const message = `the members do not come to rest: ${steps} events in ${ms.toFixed(0)} ms without a new fault are more than the simulator allows; look for messages that answer each other for ever`;
@@ -356,7 +369,7 @@ export class SimGroup extends HostedStage implements GroupState {
     return this.#options.powerCuts !== false && !this.isForeign;
   }
 
-  /** This node has just promised something new: what a power cut would leave of it is looked at. */
+  /** Schedules a power-cut test for a node that has just made a promise to other nodes, such as a vote. */
   suspect(id: NodeId): void {
     if (this.#cutsPower && this.#suspects.size < suspectsMax) this.#suspects.add(id);
   }
@@ -383,8 +396,8 @@ export class SimGroup extends HostedStage implements GroupState {
 }
 
 /**
- * Returns true if the node refuses to start forever, because the damage may contain its newest vote. An operator would let the
- * node join again. Only a node whose disk rots or lies may do so.
+ * Returns true if the node permanently refuses to start, because its disk damage may include its newest vote. An
+ * operator would make the node rejoin. This is allowed only for a node whose disk is corrupted or fakes its syncs.
  */
 export function isLost(fatals: readonly string[]): boolean {
   return fatals.at(-1)?.includes('let it rejoin') === true;
@@ -396,7 +409,7 @@ function missingOf({ impaired, lostTo, doubt }: Raft): string {
   return lost === undefined ? '' : ` ${of} ${lost.index}/${lost.term}`;
 }
 
-/** A core of one's own says in its own words where it stands. */
+/** Formats the status fields that a custom protocol core exposes. */
 const describeShown = (shown: object): string =>
   Object.entries(shown)
     .map(([name, value]) => `${name} ${value}`)
@@ -417,9 +430,9 @@ function describeNode({ id, process, raft, retired, fatals }: GroupNode): string
 }
 
 /**
- * Tests what a power cut at this moment would do. A copy of the node's disk gets the power cut, is read as at a start, in a small
- * world of its own, and is compared with all that the node has promised. The run itself is not disturbed, so thousands of moments
- * are tested where a run has some dozens of real power cuts.
+ * Tests what a power cut at this moment would do. The cut is applied to a copy of the node's disk, which is then opened
+ * as at startup, in a small separate world, and compared with everything that the node has promised. The run itself is
+ * unaffected, so thousands of moments can be tested, whereas a run has only a few dozen real power cuts.
  */
 interface PowerCutOptions {
   host: SimHost;
@@ -427,7 +440,7 @@ interface PowerCutOptions {
   checks: Pick<GroupChecks, 'recovered' | 'checkState'>;
 }
 
-/** The limit for events in the small world. A log that needs more to open hangs. */
+/** The event limit for opening the copied disk. A log that needs more events to open is considered hung. */
 const openingStepsMax = 20_000;
 
 /** `cut` is the number of the test in this run, and gives each test its own random stream. */
@@ -461,7 +474,7 @@ function tryPowerCut(group: GroupState, node: RunningNode, cut: number, options:
   function judge(what: { found: Found } | { error: unknown } | undefined): void {
     const report = (message: string): void =>
       group.report({ kind: 'consensus', message: `after a power cut ${message}` });
-    // A node whose disk rots may need the leader or an operator.
+    // A node whose disk gets corrupted may need the leader or an operator to recover.
     const rots = id === knobs.rotten;
     if (what === undefined) report(`the log of ${id} cannot be opened to its end`);
     else if ('found' in what) {

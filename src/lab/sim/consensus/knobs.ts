@@ -1,6 +1,6 @@
 /**
- * Draws the conditions of a run before it begins (swarm testing, Groce et al. 2012): sizes, rates, and which faults occur. They
- * are plain data, so that a run can be recorded, changed and played again.
+ * Draws the conditions of a run before it begins (swarm testing, Groce et al. 2012): sizes, rates, and which faults
+ * occur. The conditions are plain data, so that a run can be recorded, changed and replayed.
  */
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -11,10 +11,10 @@ import type { PlainQuality } from './network.ts';
 
 export interface Knobs {
   voters: number;
-  /** The time with faults, in virtual ms. */
+  /** The length of the fault phase, in virtual ms. */
   safetyMs: number;
   replica: Partial<ReplicaSettings>;
-  /** The settings in which single members differ. */
+  /** Setting overrides for individual members. */
   replicaOf?: Record<NodeId, Partial<ReplicaSettings>>;
   walSegmentBytes: number;
   quality: PlainQuality;
@@ -24,21 +24,30 @@ export interface Knobs {
   faultEveryMs: number;
   faultLastsMs: number;
   weights: Partial<Record<FaultKind, number>>;
-  /** The only node whose disk may rot, so that a quorum has every byte (the fault atlas of VOPR). Members are then not removed. */
+  /**
+   * The only node whose disk may be corrupted, so that a quorum has every byte (as in VOPR's fault atlas). If it is
+   * set, members are not removed.
+   */
   rotten: NodeId | undefined;
   /**
-   * The only node whose disk may acknowledge syncs without doing them, so that a majority without it has all that it has
-   * promised. Voters then stay.
+   * The only node whose disk may acknowledge syncs without performing them, so that a majority without it has
+   * everything that it promised. If it is set, the voters do not change.
    */
   liar: NodeId | undefined;
-  /** The only node whose memory may rot, so that a majority has the right value. Members are then not removed. */
+  /**
+   * The only node whose memory may be corrupted, so that a majority has the right value. If it is set, members are not
+   * removed.
+   */
   forgetful: NodeId | undefined;
   /**
-   * When all nodes are killed, one disk at a time may lose its last write. Voters then stay, because all of them are needed to
-   * find out what was committed.
+   * If true, one disk at a time may lose its last write when all nodes are killed. The voters then do not change,
+   * because all of them are needed to determine what was committed.
    */
   losesWrites?: boolean;
-  /** Every node has other work of up to this time before each of its turns, in the whole run, as on an overloaded machine. */
+  /**
+   * The longest background work that every node does before each event-loop turn, throughout the run, as on an
+   * overloaded machine.
+   */
   workMs?: number;
   clients: {
     registers: number;
@@ -46,15 +55,21 @@ export interface Knobs {
     bank: number;
     watchers: number;
     locks: number;
-    /** Clients whose transactions fail in their second part. */
+    /** The number of clients whose transactions fail in their second part. */
     undone?: number;
-    /** Now and then a client writes so fast that the session forgets an earlier request before it arrives (special-clients.ts). */
+    /**
+     * If true, a client occasionally writes so fast that its session forgets an earlier request before that request
+     * arrives (special-clients.ts).
+     */
     hurried?: boolean;
-    /** Clients whose transactions fail after they have changed a counter and a key. */
+    /** The number of clients whose transactions fail after they have changed a counter and a key. */
     failing?: number;
-    /** All clients of registers use the same one at a time. */
+    /** If true, all register clients use the same register at any one time. */
     hotKey?: boolean;
-    /** The clients work for this long, and are then idle for as long: a constant load hides a lost write by overwriting it. */
+    /**
+     * The clients alternate between working and idling for this long, because a constant load hides a lost write by
+     * overwriting it.
+     */
     idleMs?: number;
     /** Watchers pause for up to this long between two reads. */
     watchPauseMs?: number;
@@ -68,7 +83,7 @@ export interface KnobOptions {
   profile: Profile;
   /** The number of voters at the beginning; by default the seed draws 1 to 7. */
   nodes?: number | undefined;
-  /** The time with faults; the default depends on the profile. */
+  /** The length of the fault phase; the default depends on the profile. */
   safetyMs?: number | undefined;
 }
 
@@ -89,7 +104,7 @@ const profileOf = {
 const smallUncommittedBytes = 2000;
 /** A small limit, so that a lagging member often needs a snapshot. */
 const smallLaggingBytes = 2000;
-/** So short that sessions of idle clients expire. */
+/** An idle timeout short enough for the sessions of idle clients to expire. */
 const shortIdleMs = 200;
 /** Faults that only the hostile profile has. */
 const hostileOnly: readonly FaultKind[] = [
@@ -123,14 +138,20 @@ const drawnApart: readonly FaultKind[] = [
   'lost-write',
   'stop',
 ];
-/** How long a node with a torn last write waits for a missing voter. Far below the time within which a core must work. */
+/**
+ * How long a node with a torn last write waits for a missing voter. It is far below the time within which a healed core
+ * must make progress.
+ */
 const shortDoubtMs = 2000;
 const longDoubtMs = 3_600_000;
 const worksMs = [10, 25, 50] as const;
-/** As many ticks in every election timeout as the real settings have. */
+/** The election timeouts to draw from. Each has as many ticks as the production setting. */
 const electionsMs = [100, 250, 250, 500] as const;
 
-/** Newer conditions are drawn from generators of their own, so that older seeds stay the same. */
+/**
+ * Separate random streams. Newer conditions are drawn from their own streams, so that older seeds still give the same
+ * runs.
+ */
 interface Streams {
   first: Prng;
   later: Prng;
@@ -142,18 +163,18 @@ interface Streams {
 /** Which parts of the world are broken in this run. */
 interface Flaws {
   profile: Profile;
-  /** The disk of one node rots. */
+  /** True if one node's disk gets corrupted. */
   rots: boolean;
-  /** The memory of one node rots. */
+  /** True if one node's memory gets corrupted. */
   forgets: boolean;
-  /** The disk of one node acknowledges syncs that it does not do. */
+  /** True if one node's disk acknowledges syncs without performing them. */
   lies: boolean;
-  /** One of two states has a wrong value, and nothing shows which. */
+  /** True if one of two replicas gets a wrong value, with no way to tell which. */
   errs: boolean;
-  /** A client writes so fast that late requests meet a session that has forgotten them. */
+  /** True if a client writes so fast that its session has forgotten delayed requests when they arrive. */
   hurries: boolean;
   losesWrites: boolean;
-  /** Messages come out of order. */
+  /** True if messages are delivered out of order. */
   unordered: boolean;
 }
 
@@ -179,8 +200,8 @@ export function drawKnobs({ seed, profile, nodes, safetyMs }: KnobOptions): Knob
   const found = drawFlaws(streams, { seed, profile, voters }, weights);
   const { rots, forgets, lies, errs, losesWrites } = found;
   const workMs = profile !== 'calm' && load.chance(0.08) ? worksMs[load.below(worksMs.length)] : undefined;
-  // On overloaded nodes a snapshot takes a second. With such a small limit more is written meanwhile, and a member would never
-  // catch up.
+  // On overloaded nodes a snapshot takes a second. More than this small limit would be written meanwhile, so a member
+  // would never catch up.
   const laggingBytes = load.chance(0.15) && workMs === undefined ? smallLaggingBytes : undefined;
   const sessionIdleMs = load.chance(0.15) ? shortIdleMs : undefined;
   // Leases rely on running clocks, so they make no promise for a process whose clock is frozen.
@@ -189,7 +210,7 @@ export function drawKnobs({ seed, profile, nodes, safetyMs }: KnobOptions): Knob
   if (lies && reads === 'lease') weights['stall'] = 12;
   const flaws: Flaws = { ...found, unordered: profile !== 'calm' && first.chance(0.3) };
   const oneOf = (prng: Prng): NodeId => `n${1 + prng.below(voters)}`;
-  // The order of the fields is the order of the draws.
+  // Do not reorder the fields: their order is the order of the random draws.
   return {
     voters,
     forgetful: forgets ? oneOf(first) : errs ? oneOf(streams.states) : undefined,
@@ -215,7 +236,10 @@ export function drawKnobs({ seed, profile, nodes, safetyMs }: KnobOptions): Knob
   };
 }
 
-/** Changes `weights`: a broken part brings its fault, and excludes those that Raft could not survive together with it. */
+/**
+ * Draws the broken components of a run. Updates `weights` to enable the fault of each, and to disable the faults that
+ * Raft could not survive in combination with it.
+ */
 function drawFlaws(
   { first, later, disks, states, load }: Streams,
   { seed, profile, voters }: { seed: number; profile: Profile; voters: number },
@@ -274,14 +298,15 @@ function drawReplica(
     snapshotEntries: pick([40, 150, 600, 3000, 100_000]),
     trailingEntries: pick([1, 5, 40, 1000]),
     retainMs: pick([500, 1500, 300_000]),
-    // Small pipelined messages out of order are refused one by one and sent again a hundred times over, which tests nothing new.
+    // Small pipelined messages that arrive out of order are rejected one by one and resent hundreds of times, which
+    // tests nothing new.
     appendBytesMax: pick(unordered ? [1024 * 1024, 3000] : [1024 * 1024, 1024 * 1024, 300, 1]),
     compactionIntervalMs: pick([300, 1000]),
     reads,
     checkMs: pick([60_000, 700]),
     checkEntries: pick([100_000, 100]),
     ...(forgets || errs ? { checkMs: 700, deepCheckMs: 700 } : {}),
-    // A wrong value leaves the history, too, once it is overwritten.
+    // Use a short retention, so that a wrong value also leaves the history once it is overwritten.
     ...(errs ? { retainMs: 500 } : {}),
   };
 }
@@ -335,7 +360,7 @@ function drawWeights(prng: Prng, profile: Profile, onChance: number): Knobs['wei
   return weights;
 }
 
-/** The kinds of faults that seeds of the consensus tier draw. Another order would change every seed. */
+/** The kinds of fault that seeds of the consensus tier draw. Reordering them would change the run of every seed. */
 export const drawnKinds: readonly FaultKind[] = [
   'kill',
   'power',

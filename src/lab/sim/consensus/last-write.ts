@@ -9,13 +9,16 @@ const isLogEnd = 2;
 
 interface Batch {
   from: number;
-  /** Its last byte that is not zero. */
+  /** The offset of the batch's last non-zero byte. */
   to: number;
   epoch: number;
   hasEntries: boolean;
 }
 
-/** Undefined if there is none, or if it is torn. `isNoted`: the log has noted that it was synced. */
+/**
+ * Returns the last batch in the log; undefined if there is none or it is torn. `isNoted` is true if the log has
+ * recorded that the batch was synced.
+ */
 export function lastWrite(medium: DiskMedium | undefined): (Batch & { file: Inode; isNoted: boolean }) | undefined {
   const names = medium?.names;
   const newest = names?.list('raft').findLast((name) => name.startsWith('segment-'));

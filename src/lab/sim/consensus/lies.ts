@@ -1,8 +1,9 @@
 /**
- * A disk of one node that acknowledges syncs without doing them. Raft then protects only data that a majority without this disk has,
- * because no other node knows of the rest. So the power goes at the end of the fault only when such a majority has all that the node
- * has promised: its log up to the last entry, its term and its vote. Then no acknowledged write may be lost, all rules hold, and the
- * node must catch up or say that it has to join again. Otherwise the disk writes all of its data after all.
+ * A fault in which one node's disk acknowledges syncs without performing them. Raft then protects only the data that a
+ * majority without this disk holds, because no other node knows about the rest. So the power is cut at the end of the
+ * fault only if such a majority has everything that the node promised: its whole log, its term and its vote. In that
+ * case no acknowledged write may be lost, all invariants must hold, and the node must either catch up or report that it
+ * has to rejoin. Otherwise the disk writes all its data after all.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { GroupNode } from './group-state.ts';
@@ -38,7 +39,7 @@ export class Lies {
     } else medium?.names.flush();
   }
 
-  /** Cuts the power, and with it the disk's own memory is lost. */
+  /** Cuts the power, so that the data in the disk's cache is lost. */
   #lie(victim: NodeId): void {
     const group = this.#group;
     const node = group.nodes.get(victim);
@@ -54,7 +55,7 @@ export class Lies {
     group.world.after(restartMs, () => group.start(victim));
   }
 
-  /** Returns true if a majority of voters without this node has everything that it has promised. */
+  /** Returns true if a majority of voters, excluding this node, has everything that this node has promised. */
   #isCovered({ id, process, raft }: GroupNode): boolean {
     if (process?.replica === undefined || raft === undefined) return false;
     const group = this.#group;

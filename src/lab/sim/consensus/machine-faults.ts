@@ -6,10 +6,10 @@ import type { SimGroup } from './group.ts';
 import { Lies } from './lies.ts';
 import type { Rot } from './rot.ts';
 
-/** Longer than a read under a lease may be interrupted. */
+/** The length of a stall, which exceeds the longest interruption that a lease read tolerates. */
 const stallMs = 60;
 const oldCommands = { min: 1, max: 1 } as const;
-/** When the disk is checked after a failed sync. */
+/** The delays after a failed sync at which the disk is checked. */
 const suspectAfterMs = [20, 60, 150] as const;
 const restartMs = 50;
 
@@ -76,7 +76,7 @@ export class MachineFaults {
         return nothing;
       case 'hung-disk':
         if (process) process.disk.faults.syncDelayMs = Number.POSITIVE_INFINITY;
-        // A hung disk never answers its pending calls, so only a new process can continue.
+        // A hung disk never completes its pending calls, so only a new process can continue.
         return () => {
           if (process && !process.dead) group.crash(victim, 'process');
           group.start(victim);

@@ -98,7 +98,7 @@ export class NetworkFaults {
     };
   }
 
-  /** FoundationDB's swizzle-clog: cut one after the other, healed in another order. */
+  /** FoundationDB's swizzle-clog fault: nodes are isolated one after another, and reconnected in a different order. */
   swizzle(nodes: readonly NodeId[], everyone: readonly NodeId[], lastsMs: number): () => void {
     const { world } = this.#group;
     const undos = new Map<NodeId, () => void>();

@@ -1,7 +1,9 @@
 /**
- * Messages between replicas without TLS, frames and links: the Peers of many nodes over one world. Unlike a byte stream it may
- * reorder and duplicate messages, and deliver very old ones, which the consensus core must tolerate.
- * Owns: messages under way, and cuts between nodes. Imports: std, wire's interfaces.
+ * A simulated message network between replicas, without TLS, frames or links: it implements Peers for many nodes in one
+ * world. Unlike a byte stream, it may reorder and duplicate messages and deliver very old ones, which the consensus
+ * core must tolerate.
+ * Owns: messages in flight, and cuts between nodes.
+ * Imports: std, wire's interfaces.
  * Read next: plain-stream.ts (snapshots travel in order), group.ts (the nodes).
  */
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
@@ -13,11 +15,14 @@ import type { Prng } from '../random.ts';
 import type { Trace } from '../state-checks.ts';
 import { createStreamPair } from './plain-stream.ts';
 
-/** Delays and flaws of the network between simulated replicas. All chances are in [0, 1). */
+/** The delays and failure rates of the network between simulated replicas. All probabilities are in [0, 1). */
 export interface PlainQuality {
   minMs: number;
   jitterMs: number;
-  /** Heavy-tailed delays: with this chance the delay becomes four times as long, again and again, at most `tailMax` times. */
+  /**
+   * The probability that a delay is multiplied by four. It is applied repeatedly, at most `tailMax` times, which gives
+   * heavy-tailed delays.
+   */
   tailChance: number;
   tailMax: number;
   dropChance: number;
@@ -27,15 +32,16 @@ export interface PlainQuality {
   /** The chance that a request is delivered again much later, after many newer ones. */
   lateRequestChance?: number;
   /**
-   * The chance that a link breaks while a request is under way. Where it is given, the end of any link fails the requests that wait on
-   * it with WIRE_LOST, as the wire does. Without it they run into their timeout, as in the cases that earlier releases have saved.
+   * The probability that a link breaks while a request is in flight. If it is set, any link that closes fails its
+   * pending requests with WIRE_LOST, as the real wire does. If it is absent, they time out, as in cases saved by
+   * earlier releases.
    */
   breakChance?: number;
-  /** The chance that the wire refuses a request or a stream, because too many are under way. */
+  /** The probability that the wire rejects a request or a stream because too many are in flight. */
   overloadChance?: number;
   /** True: messages may overtake each other; false: they arrive in the order in which they were sent. */
   reorder: boolean;
-  /** The duration of each chunk of a snapshot. */
+  /** The transfer time of each snapshot chunk. */
   chunkMs: number;
 }
 
@@ -65,21 +71,21 @@ export interface Delivery {
   message: unknown;
 }
 
-/** A sent message, with the time of its arrival. Undefined if it is lost. */
+/** A sent message with its arrival time, which is undefined if the message is lost. */
 export interface Passage extends Delivery {
   arrivesMs: number | undefined;
 }
 
 /** The limit for the number of nodes in a run. */
 const placesMax = 64;
-/** The number of messages that are kept for replays, and their longest delay. */
+/** The number of messages retained for replay. `replayAfterMs` is the longest delay of a replay. */
 const rememberedMax = 256;
 const replayAfterMs = 5000;
 /** The longest delay of a request that is delivered again. */
 const lateRequestMs = 12_000;
 /** The longest time until the other side notices a power cut or a cut link. */
 const silenceMs = 1000;
-/** The usual and the longest time until a broken link is there again. */
+/** The usual time until a broken link reconnects. `redialMsMax` is the longest. */
 const redialMs = 100;
 const redialMsMax = 4000;
 
@@ -98,7 +104,7 @@ export class PlainNetwork {
   witness: ((passage: Passage) => void) | undefined;
   /** The number of delivered messages, requests, answers and chunks. */
   delivered = 0;
-  /** Grows with every cut and every `heal`. */
+  /** A counter that increases with every cut and every `heal`. */
   changes = 0;
   readonly lost = { cut: 0, drop: 0, filter: 0, gone: 0 };
   readonly extra = { duplicate: 0, replay: 0 };
@@ -110,15 +116,18 @@ export class PlainNetwork {
   arriving: ((delivery: Delivery) => void) | undefined;
   readonly world: World;
   readonly prng: Prng;
-  /** The generator for newer flaws. */
+  /** A separate random stream for the kinds of network failure that were added later. */
   readonly latecomers: Prng;
   readonly #trace: Trace;
-  /** All nodes that ever were in the run, by name. */
+  /** Every node that has ever been in the run, keyed by name. */
   readonly #places = new Map<NodeId, Place>();
-  /** The number of cuts of each direction, and the arrival of its last ordered message, at the index from * placesMax + to. */
+  /**
+   * The number of active cuts in each direction, at index from * placesMax + to. `#lastDueMs` has the arrival time of
+   * each direction's last ordered message.
+   */
   readonly #cuts = new Int32Array(placesMax * placesMax);
   readonly #lastDueMs = new Float64Array(placesMax * placesMax);
-  /** How long messages take in each direction, and when that was last looked at. */
+  /** The smoothed message delay in each direction. `#measuredMs` has the time of its last measurement. */
   readonly #usualMs = new Float64Array(placesMax * placesMax);
   readonly #measuredMs = new Float64Array(placesMax * placesMax).fill(-Infinity);
   readonly #remembered: { delivery: Delivery; from: Place; to: Place }[] = [];
@@ -181,12 +190,15 @@ export class PlainNetwork {
     this.#notify(this.place(b), a, 'the connection broke');
   }
 
-  /** Breaks a link within a round trip: before a request has arrived, or after it. It stays down until it has been dialed again. */
+  /**
+   * Breaks a link within one round trip, either before or after a request arrives. The link stays down until it is
+   * redialed.
+   */
   breakSoon(a: NodeId, b: NodeId): void {
     const { latecomers, world, quality } = this;
     const downMs = latecomers.below(latecomers.chance(0.5) ? redialMs : redialMsMax);
     world.after(((quality.minMs + quality.jitterMs) * latecomers.below(200)) / 100, () => {
-      // The faults have ended.
+      // A changed `quality` means that the fault phase has ended.
       if (this.quality !== quality) return;
       this.breakLink(a, b);
       this.cut(a, b);
@@ -198,14 +210,14 @@ export class PlainNetwork {
     });
   }
 
-  /** Refuses streams to this node, and breaks off present ones. */
+  /** Makes this node reject new streams, and aborts its open ones. */
   refuseStreams(id: NodeId, refused: boolean): void {
     if (refused) this.#noStreams.add(id);
     else this.#noStreams.delete(id);
     if (refused) this.place(id).peers?.breakStreams();
   }
 
-  /** Draws one of the newer flaws. A chance that is absent draws nothing. */
+  /** Returns true with the given probability, using `latecomers`. An absent probability consumes no random number. */
   happens(chance = 0): boolean {
     return chance > 0 && this.latecomers.chance(chance);
   }
@@ -269,7 +281,10 @@ export class PlainNetwork {
     this.#measuredMs[way] = now;
   }
 
-  /** The round trip between two nodes; undefined until it was measured. By it members wait before an election. */
+  /**
+   * Returns the round-trip time between two nodes; undefined until it has been measured. Members use it to decide how
+   * long to wait before an election.
+   */
   rttMs(one: Place, other: Place): number | undefined {
     const there = this.#usualMs[this.way(one, other)]!;
     const back = this.#usualMs[this.way(other, one)]!;
@@ -294,7 +309,7 @@ export class PlainNetwork {
     return due - now;
   }
 
-  /** Delivers something after the delay, unless the link is cut by then. `act` runs in the receiving node. */
+  /** Runs `act` in the receiving node after the delay, unless the link is cut by then. */
   pass(from: Place, to: Place, delayMs: number, act: (peers: PlainPeers) => void): void {
     this.world.after(delayMs, () => {
       const { peers } = to;
@@ -356,7 +371,7 @@ class PlainPeers implements Peers {
   readonly #addresses = new Map<NodeId, string>();
   /** Functions that end the streams of this process when it dies. */
   readonly #open = new Set<() => void>();
-  /** The requests without an answer: the node that was asked, and how to fail each. */
+  /** The pending requests: maps the function that fails each request to its target node. */
   readonly #waiting = new Map<(fault: Fault) => void, NodeId>();
 
   constructor(network: PlainNetwork, place: Place, clock: NodeClock) {
@@ -425,8 +440,8 @@ class PlainPeers implements Peers {
         );
       };
       network.pass(from, there, network.delayMs(from, there), ask);
-      // An accepted request may be delivered again, which must do no harm. A refused one is not repeated, because a refusal is
-      // final: a link delivers each request once.
+      // An accepted request may be delivered again, which must do no harm. A rejected request is not repeated, because
+      // a rejection is final: a link delivers each request once.
       const again = (handler: RequestHandler): void => {
         const { duplicateChance, lateRequestChance = 0 } = network.quality;
         const comeAgain = (afterMs: number, handlerOf: (peers: PlainPeers) => RequestHandler | undefined): void =>
@@ -434,7 +449,7 @@ class PlainPeers implements Peers {
             from,
             there,
             afterMs,
-            (peers) => void handlerOf(peers)?.(this.self, payload).catch(() => undefined), // Nobody waits for this answer.
+            (peers) => void handlerOf(peers)?.(this.self, payload).catch(() => undefined), // Nothing waits for the response to a duplicate.
           );
         if (duplicateChance > 0 && network.prng.chance(duplicateChance))
           comeAgain(network.delayMs(from, there), () => handler);
@@ -460,7 +475,7 @@ class PlainPeers implements Peers {
       return Promise.reject(unreachable(to));
     if (network.happens(network.quality.overloadChance)) return Promise.reject(overloaded(to));
     if (network.happens(network.quality.breakChance)) return Promise.reject(lost(to, 'the connection broke'));
-    // The replica of a process that still reads its disk has registered no handler.
+    // A process that is still reading its disk has not registered any handler yet.
     if (network.quality.breakChance !== undefined && !far.#streams.has(method))
       return Promise.reject(new Fault('WIRE_REFUSED', `no such stream method '${method}'`, 'later'));
     const carry = (from: Place, target: Place, receiver: PlainPeers, act: () => void, lost: () => void): void => {

@@ -11,9 +11,9 @@ type Carry = (act: () => void, lost: () => void) => void;
 interface StreamPair {
   readonly near: ByteStream;
   readonly far: ByteStream;
-  /** Breaks the connection; each side notices after a while. */
+  /** Breaks the connection. Each side notices after a delay. */
   readonly breakOff: () => void;
-  /** Called once, at the end of the stream. */
+  /** Registers a callback that is called once, when the stream ends. */
   readonly onOver: (forget: () => void) => void;
 }
 

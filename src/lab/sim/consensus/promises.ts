@@ -1,7 +1,7 @@
 /**
- * Checks promises of a core that no message shows, at the place where the core makes them: a confirmed read is as new as it says,
- * what counts as durable was handed to the disk as it is, a lease excludes other leaders, a damaged member believes nothing but
- * appends, and a leader without a disk does not stay one. All calls of a core are intercepted here.
+ * Checks the guarantees of a Raft core that are not visible in any message, by intercepting all calls to the core: a
+ * confirmed read is as fresh as it claims, entries that count as durable are the ones that were written, a lease
+ * excludes other leaders, a damaged member trusts only appends, and a leader whose disk hangs steps down.
  */
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
@@ -9,14 +9,14 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { NodeClock } from '../clock.ts';
 import type { GroupState } from './group-state.ts';
 
-/** The limit for waiting reads of one core. Further ones are not checked. */
+/** The maximum number of pending reads that are tracked per core. Further reads are not checked. */
 const readsMax = 5000;
 /** The number of written entries of one core whose term is remembered. */
 const writtenMax = 20_000;
-/** A replica may count its ticks a little late. */
+/** The number of ticks by which a replica's tick count may lag. */
 const ticksTolerated = 3;
 const hangLookMs = 50;
-/** How much later than the settings say a leader may notice a hang: a tick and a turn. */
+/** How much later than configured a leader may notice a hung disk: one tick and one event-loop turn. */
 const hangGraceMs = 300;
 
 /** The terms of the entries that were handed to the disk, by index. */
@@ -47,7 +47,7 @@ class WrittenLog {
 }
 
 export class Promises {
-  /** The first read that got an old answer, in words. */
+  /** A description of the first read that returned stale data. */
   staleRead: string | undefined;
   readonly #group: GroupState;
   readonly #committed: () => number;
@@ -89,7 +89,7 @@ export class Promises {
   #watchReads(raft: Raft): void {
     const asked = new Map<number, { least: number; atMs: number }>();
     const { world } = this.#group;
-    /** The requests that this process has sent. Other answers belong to an earlier process. */
+    /** The ids of the requests that this process has sent. Responses with other ids belong to an earlier process. */
     const sent = new Set<number>();
     let strange = 0;
     let answers = 0;
@@ -146,7 +146,10 @@ export class Promises {
     };
   }
 
-  /** Checks that no message changes the log while a snapshot is being installed, which decides where the log on disk continues. */
+  /**
+   * Checks that no message changes the log while a snapshot is being installed, because the snapshot decides where the
+   * log on disk continues.
+   */
   #watchInstalls(raft: Raft, isInstalling: () => boolean): void {
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: Message) => {
@@ -157,7 +160,7 @@ export class Promises {
     };
   }
 
-  /** Checks that a damaged member takes only those entries for committed that an append confirms. */
+  /** Checks that a damaged member considers entries committed only when an append confirms them. */
   #watchRepair(raft: Raft): void {
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: Message) => {
@@ -179,7 +182,8 @@ export class Promises {
     const startedMs = clock.monotonicMs();
     const { tickMs = 1 } = this.#group.knobs.replica;
     const promisedMs = (electionTimeoutTicks - ticksTolerated) * tickMs;
-    // No lease rests on a member that starts as the only voter: another leader could commit only by changing that.
+    // No lease depends on a member that starts as the only voter, because another leader could commit only after
+    // changing that configuration.
     const isAlone = raft.log
       .configurationsSince(raft.commitIndex)
       .every(({ voters, votersOutgoing }) => [...voters, ...votersOutgoing].join() === raft.id);
@@ -189,8 +193,8 @@ export class Promises {
       const { currentTerm, hearsLeader, impaired, doubt, votedFor, log } = raft;
       const fits = message.type === 'vote' && log.isUpToDate(message.lastLogIndex, message.lastLogTerm);
       receive(from, message);
-      // A lease began before its heartbeat arrived, so a stall while the heartbeat is handled does not extend it.
-      // The ordinary read is one of those at which saved cases stall.
+      // A lease begins before its heartbeat arrives, so a stall while the heartbeat is handled does not extend it. The
+      // `monotonicMs` call must stay, because saved cases stall at that clock read.
       if ((message.type === 'append' || message.type === 'heartbeat') && message.term === raft.currentTerm)
         heardMs = Math.min(clock.monotonicMs(), clock.turnMs());
       if (message.type !== 'vote' || message.preVote) return;
@@ -231,7 +235,8 @@ export class Promises {
       const { raft } = process.replica;
       const { persistedIndex, lastIndex } = raft.log;
       const before = this.#stuck.get(id);
-      // A replica that has stopped sends and serves nothing. It only waits for its log to close, and `Stops` bounds that wait.
+      // A stopped replica neither sends nor serves anything. It only waits for its log to close, and `Stops` bounds
+      // that wait.
       const leads = raft.role === 'leader' && process.replica.isRunning;
       const hangs = leads && persistedIndex < lastIndex && process.disk.faults.syncDelayMs === Infinity;
       const tick = process.clock.monotonicMs();
@@ -245,7 +250,7 @@ export class Promises {
       if (!process.clock.paused) before.forMs += Math.min(hangLookMs, Math.max(0, tick - before.tick));
       before.tick = tick;
       const { diskHangMs = Infinity } = knobs.replica;
-      // Load stretches this time no more than it stretches the election timeout.
+      // Load may lengthen the hang timeout by no more than it lengthens the election timeout.
       before.stretch = Math.max(before.stretch, raft.electionTicks / raft.config.electionTimeoutTicks);
       if (before.forMs > diskHangMs * before.stretch + hangGraceMs)
         this.#report(

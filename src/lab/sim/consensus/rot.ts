@@ -1,4 +1,4 @@
-/** Disks and memory that do not keep what they were given. */
+/** Faults that corrupt data on disk or in memory. */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { FaultRecord } from '../engine.ts';
@@ -11,16 +11,19 @@ import { both, type NetworkFaults } from './network-faults.ts';
 /** Damage on a disk at rest. */
 type Damage = 'bit-flip' | 'misdirected';
 
-/** Longer than the log takes to record a sync, even if every turn is 50 ms late. */
+/**
+ * How long a node is isolated before its disk is damaged. This is longer than the log needs to record a sync, even if
+ * every event-loop turn is 50 ms late.
+ */
 const quietMs = 400;
-/** While one of these lasts, the log cannot record a sync in that time. */
+/** The faults during which the log may not record a sync within `quietMs`. */
 const DELAYING: readonly FaultKind[] = ['pause', 'freeze', 'slow-disk', 'late-power', 'hung-disk'];
 const rotReachBytes = 8 * 1024;
 const memoryKey = 'rot/memory';
 const memoryDelayMs = 50;
 const deadlineMs = 1500;
 
-/** Damages data: a bit on the disk of a node that is down, or a byte in the memory of a running node. */
+/** Corrupts data: a bit on the disk of a node that is down, or a byte in the memory of a running node. */
 export class Rot {
   readonly #group: SimGroup;
   readonly #ways: NetworkFaults;
@@ -28,7 +31,7 @@ export class Rot {
   readonly #delayedUntilMs = new Map<NodeId, number>();
   #writes = 0;
 
-  /** `isRunning` says whether new faults may still begin. */
+  /** `isRunning` returns true while new faults may still begin. */
   constructor(group: SimGroup, ways: NetworkFaults, isRunning: () => boolean) {
     this.#group = group;
     this.#ways = ways;
@@ -43,8 +46,9 @@ export class Rot {
   }
 
   /**
-   * Damages the disk of a node after it was isolated for a moment and then killed. Damage to the newest batch during its sync
-   * would look like a torn end until the log has noted the sync, which no log with only one disk can distinguish.
+   * Isolates a node briefly, kills it, and then corrupts its disk. The isolation lets the log record its last sync.
+   * Before that, damage to the newest batch would look like a torn write, and no log on a single disk can tell the two
+   * apart.
    */
   disk(victim: NodeId, amount: number, damage: Damage): () => void {
     const group = this.#group;
@@ -57,8 +61,8 @@ export class Rot {
       heal();
       // No new fault may begin while all others are being ended.
       if (!this.#isRunning()) return;
-      // The node may have crashed meanwhile, with a batch that is not noted. Or it may still be reading its disk after earlier
-      // damage, which only its notes show, and those must not be lost, too.
+      // The node may have crashed meanwhile, leaving a batch whose sync is not recorded. Or it may still be reading its
+      // disk after earlier damage, which only its marker files show, and those must not be corrupted too.
       if (life === undefined || node?.process?.replica === undefined || node.incarnations !== life) return;
       group.crash(victim, (amount >> 5) % 2 === 0 ? 'power' : 'process');
       const wasDelayed = (this.#delayedUntilMs.get(victim) ?? 0) > sinceMs;
@@ -67,13 +71,16 @@ export class Rot {
     return () => void group.world.after(quietMs, () => group.start(victim));
   }
 
-  /** `amount` determines the file, the byte and the bit. A negative one counts bytes back from the end of the log. */
+  /**
+   * Corrupts a file. `amount` selects the file, the byte and the bit. A negative amount counts bytes back from the end
+   * of the log.
+   */
   #damage(victim: NodeId, amount: number, damage: Damage): void {
     const names = this.#group.nodes.get(victim)?.medium?.names;
     if (names === undefined) return;
     const paths = names.list('raft').map((name) => `raft/${name}`);
     const newest = paths.filter((path) => path.includes('/segment-')).at(-1);
-    // Every second time the damage is in the last written part, where it is most similar to a torn end.
+    // Half of the time the damage is in the newest segment, where it most resembles a torn write.
     const near = amount < 0 || amount % 2 === 0;
     const file = names.file((near ? newest : paths[(amount >> 1) % Math.max(1, paths.length)]) ?? '');
     if (file === undefined || file.size === 0) return;
@@ -99,12 +106,12 @@ export class Rot {
     const replica = this.#group.leader()?.process.replica;
     this.#writes += 1;
     const put = { type: 'put', key: memoryKey, ...textOf(`a${this.#writes}`) } as const;
-    // Refused or of unknown outcome: the next one will do.
+    // A rejected or uncertain write does not matter, because another write follows.
     replica?.writes.propose([{ conditions: [], operations: [put] }], { deadlineMs }).catch(() => undefined);
   }
 }
 
-/** Writes a block also to another place, as a misdirected write does. Its own place may stay empty. */
+/** Copies a block to a wrong offset, as a misdirected write does. The intended offset may be left empty. */
 function misdirect(file: Inode, reach: number, amount: number): void {
   const blockBytes = amount % 5 < 3 ? sectorBytes : 8 * sectorBytes;
   const blocks = Math.ceil(reach / blockBytes);
@@ -112,7 +119,7 @@ function misdirect(file: Inode, reach: number, amount: number): void {
   const to = ((amount >> 3) % Math.ceil(file.size / blockBytes)) * blockBytes;
   const block = file.read(from, blockBytes);
   file.overwrite(to, block);
-  // For a misdirected write the original place keeps zeros; for a misdirected read it keeps its content.
+  // After a misdirected write the original offset holds zeros; after a misdirected read it keeps its content.
   if (from !== to && amount % 7 < 4) file.overwrite(from, new Uint8Array(block.length));
 }
 

@@ -1,6 +1,6 @@
 /**
- * Checks rules of Raft that a single node can break long before the group shows any harm: who may vote, who may change members,
- * who may receive leadership. Each message says what the node did wrong.
+ * Checks the Raft rules that a single node can break long before the group shows any harm: when a node may vote, change
+ * the membership, or receive leadership. Each violation message says what the node did wrong.
  */
 import { isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -18,7 +18,10 @@ export interface Before {
   lastTerm: number;
 }
 
-/** The rules that a node has broken in the last event. `toldTerm`: the highest term that it has received from others. */
+/**
+ * Returns the rules that a node broke in the last event. `toldTerm` is the highest term that it has received from other
+ * nodes.
+ */
 export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: number): string[] {
   const { log, id, role, currentTerm, commitIndex, configuration } = raft;
   const found: string[] = [];
@@ -27,8 +30,8 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, and its log ends at ${log.lastIndex}`);
   else if (configurationIndex >= log.firstIndex && log.entryAt(configurationIndex)?.type !== 'configuration')
     found.push(`${id} goes by the configuration of entry ${configurationIndex}, which is none`);
-  // With entries of a voter in the place of its own, a candidate begins a new term (docs/developers/raft-traps.md). The message that brings them may
-  // announce a new one, too, in which the member campaigns at once.
+  // A candidate whose entries were replaced by a voter's begins a new term (docs/developers/raft-traps.md). The message
+  // that carries those entries may also announce a new term, in which the member campaigns immediately.
   const asks = role === 'preCandidate' && before?.role !== 'preCandidate' && log.lastTerm === before?.lastTerm;
   if (asks && currentTerm > before.term && currentTerm > toldTerm)
     found.push(`${id} raised its term from ${before.term} to ${currentTerm} only to ask whether it could win`);
@@ -37,14 +40,15 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
     found.push(
       `${id} leads term ${currentTerm}, although the configuration of entry ${configurationIndex} without it is committed`,
     );
-  // Raft §5.4.2: copies of an entry of an older term are not counted.
+  // Raft §5.4.2: entries of an older term are not committed by counting replicas.
   if (before?.role === 'leader' && before.term === currentTerm && commitIndex > before.commit) {
     const term = log.termAt(commitIndex);
     if (term !== undefined && term !== currentTerm)
       found.push(`${id} leads term ${currentTerm} and took entry ${commitIndex} of term ${term} for committed`);
   }
   const changed = before?.role === 'leader' && before.term === currentTerm && configurationIndex > before.configuration;
-  // The step out of a joint configuration follows the commit that allows it, in one event.
+  // Leaving a joint configuration happens in the same event as the commit that allows it, so only entering one is
+  // checked.
   if (changed && isJoint(configuration)) {
     if (before.configuration > commitIndex)
       found.push(
@@ -62,20 +66,23 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
 export class VoteRules {
   readonly #raftOf: (id: NodeId) => Raft | undefined;
   readonly #clockOf: (id: NodeId) => NodeClock | undefined;
-  /** For each received vote request: whether the asked node had a live leader every time. */
+  /** For each received vote request: whether the receiver had a live leader at every delivery. */
   readonly #heard = new Map<string, boolean>();
 
-  /** For each received vote request: whether the asked node had lost entries that the candidate may lack. */
+  /** For each received vote request: whether the receiver had lost entries that the candidate may lack. */
   readonly #lacked = new Map<string, boolean>();
 
-  /** For each node the highest term of the messages that reached it. A pre-vote and its answer name a term that may never be. */
+  /**
+   * The highest term that each node has received. Pre-votes and their replies are excluded, because their term may
+   * never begin.
+   */
   readonly #toldTerms = new Map<NodeId, number>();
 
   /** The node whose disk may lose acknowledged data. A leader knows only what that disk has acknowledged. */
   readonly #liar: NodeId | undefined;
   /** By leader and member: the last entry that the member has acknowledged, until it reports that it has lost entries. */
   readonly #acknowledged = new Map<string, { term: number; index: number }>();
-  /** False when an experiment changes this rule. */
+  /** False if an experiment overrides the rule that votes are refused while a leader is live. */
   readonly #heedsLeaders: boolean;
 
   constructor(
@@ -108,7 +115,10 @@ export class VoteRules {
     this.#lacked.set(key, raft.impaired && lacks);
   }
 
-  /** Intercepts this core's messages. Only there is it known whether it hears a leader: the replica counts the elapsed ticks first. */
+  /**
+   * Intercepts the messages that this core receives. Only at that point is it known whether the core has a live leader,
+   * because the replica first applies the elapsed ticks.
+   */
   watch(raft: Raft): void {
     const receive = raft.receive.bind(raft);
     raft.receive = (from: NodeId, message: Message) => {
@@ -133,7 +143,7 @@ export class VoteRules {
     return this.#toldTerms.get(id) ?? 0;
   }
 
-  /** Called when a message leaves a node. Returns the broken rule. */
+  /** Called when a message leaves a node. Returns a description of the rule that it breaks, if any. */
   leaving({ from, to, message }: Delivery): string | undefined {
     const raftMessage = message as Message;
     if (
@@ -167,9 +177,11 @@ export class VoteRules {
     const heir = this.#raftOf(to);
     if (leader === undefined || heir === undefined || leader.currentTerm < heir.currentTerm) return undefined;
     if (to === this.#liar) return undefined;
-    // On a slow network the sender may be in a newer term by now, with another log than at the transfer.
+    // On a slow network the sender may be in a newer term by now, with a different log than at the time of the
+    // transfer.
     if (leader.currentTerm !== raftMessage.term) return undefined;
-    // The transfer was given up before its message left, as after a pause. Entries since then are those of a leader that stays.
+    // The transfer was aborted before its message left, for example after a pause. Later entries were appended by a
+    // leader that is staying.
     if (leader.role === 'leader' && leader.transferee === undefined) return undefined;
     const { lastIndex } = leader.log;
     // A damaged member does not campaign, and the leader cannot know of the damage before that member reports it.
@@ -184,7 +196,7 @@ export class VoteRules {
   }
 }
 
-/** The limit for remembered requests. */
+/** The maximum number of vote requests to remember. */
 const heardMax = 2000;
 
 function keyOf(voter: NodeId, candidate: NodeId, { term, preVote }: { term: number; preVote: boolean }): string {

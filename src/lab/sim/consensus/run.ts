@@ -1,7 +1,7 @@
 /**
- * Runs one seed in the consensus tier. After a time with faults and clients the faults end in a core of the group, which must
- * then work whatever the rest does (liveness, as in TigerBeetle's VOPR). Then all faults end, and the histories of the clients
- * are checked.
+ * Runs one seed in the consensus tier. After a phase with faults and clients, the faults are healed in a quorum of the
+ * group (the core), which must then make progress whatever the other members do (liveness, as in TigerBeetle's VOPR).
+ * Then all faults end, and the client histories are checked.
  * Read next: group.ts, faults.ts, workload.ts, checks.ts.
  */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
@@ -20,15 +20,18 @@ import { isLost, SimGroup } from './group.ts';
 import { drawKnobs, type Knobs } from './knobs.ts';
 import { createGroupWorkload, type GroupWorkload } from './workload.ts';
 
-/** The record of a run, which can be played again completely or in parts. */
+/** The record of a run, which can be replayed completely or in part. */
 export interface ConsensusCase {
   seed: number;
   profile: Profile;
   knobs: Knobs;
   mutations: ReplicaMutation[];
-  /** Undefined: the seed draws them during the run. */
+  /** The faults to replay. If undefined, they are drawn from the seed during the run. */
   faults?: FaultRecord[];
-  /** A protocol of one's own, as it is named on the command line and in experiments; undefined: Kontiki's replicas. The caller loads it. */
+  /**
+   * A custom protocol, as named on the command line and in experiments; undefined uses Kontiki's replicas. The caller
+   * loads it.
+   */
   core?: CoreChoice;
   /** The path of the module with the members' rules; undefined: the rules of this release. The caller loads the module. */
   rules?: string;
@@ -38,7 +41,7 @@ export interface ConsensusCase {
 export type Watcher = (group: SimGroup) => () => void;
 
 export interface ConsensusCounts {
-  /** Messages that were delivered to nodes. */
+  /** The number of messages delivered to nodes. */
   messages: number;
   timers: number;
   disk: number;
@@ -50,11 +53,11 @@ export interface ConsensusCounts {
   leaderChanges: number;
   configurations: number;
   committed: number;
-  /** Checked entries and histories. */
+  /** The number of checks of entries and histories. */
   checks: number;
   registers: number;
   transactions: number;
-  /** Leases of locks that were granted, renewed and expired. */
+  /** The numbers of lock leases that were granted (`locksTaken`), renewed (`locksKept`) and expired (`locksLost`). */
   locksTaken: number;
   locksKept: number;
   locksLost: number;
@@ -84,16 +87,19 @@ export interface ConsensusResult {
   details: string;
 }
 
-/** The faults end after this number of events at the latest, because many short runs find more than a long one. */
+/** The maximum number of events in the fault phase, because many short runs find more bugs than one long run. */
 const stepsMax = 300_000;
 const formMs = 10_000;
 const coreMs = 30_000;
 const recoveryMs = 30_000;
 const levelMs = 30_000;
-/** Long enough for several comparisons of all bytes, and a refill. */
+/** Long enough for several full state comparisons and the replacement of a corrupted state. */
 const comparedMs = 6000;
 
-/** The parts of a run that a protocol of one's own can have: members stay the same, and its disk loses nothing that it has acknowledged. */
+/**
+ * Reduces the knobs to those that a custom protocol supports: membership is fixed, and disks never lose acknowledged
+ * data.
+ */
 export function knobsForCore(knobs: Knobs): Knobs {
   const { rotten: _r, liar: _l, forgetful: _f, losesWrites: _w, workMs: _o, weights, clients, ...rest } = knobs;
   const { undone: _u, hurried: _h, failing: _c, ...kinds } = clients;
@@ -152,7 +158,7 @@ export async function runConsensus(
   };
 }
 
-/** The group of a case. Code of one's own gets its time and its random numbers from the run. */
+/** Creates the group for a case. Custom code gets its time and its random numbers from the run. */
 export function groupOf(
   { seed, knobs, mutations }: Pick<ConsensusCase, 'seed' | 'knobs' | 'mutations'>,
   host: SimHost,
@@ -176,7 +182,7 @@ async function describeRun(group: SimGroup, faults: GroupFaults, workload: Group
   await recover(group, faults, workload);
 }
 
-/** The beginning of a story: a leader is elected, and clients and faults start. */
+/** The first phase of a scenario: waits until a leader is elected, then starts the clients and the faults. */
 export async function form(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   for (const id of [...group.nodes.keys()]) group.start(id);
   group.boundEvents(true);
@@ -186,16 +192,16 @@ export async function form(group: SimGroup, faults: GroupFaults, workload: Group
   faults.start();
 }
 
-/** The end of a story: the faults end, first in a core of the group, and the clients' histories are checked. */
+/** The last phase of a scenario: ends the faults, first in a core of the group, and checks the client histories. */
 export async function recover(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
   faults.stop();
   group.boundEvents(true);
 
-  // Faults outside of the core stay.
+  // Faults outside the core continue.
   const core = drawCore(group);
   if (core.length > 0) {
     faults.healCore(core, drawHub(group, core));
-    // Writes also when no client is left.
+    // The probe makes a write even if no client is left.
     workload.probe();
     const what = `${core.join()} have not all learned of a new commit, although they are a quorum and have no fault`;
     await group.demand(what, coreMs, coreWorks(group, core));
@@ -225,7 +231,8 @@ export async function recover(group: SimGroup, faults: GroupFaults, workload: Gr
   // No client renews its leases any more.
   await group.demand('leases of clients that are gone have not run out', recoveryMs, () => noLeases(group));
   if (group.knobs.forgetful !== undefined) {
-    // All bytes are compared about once a second while there are new writes, and a member with a different state is refilled.
+    // The full states are compared about once a second while there are new writes, and a member with a different state
+    // gets it replaced.
     faults.trickle();
     await group.pass(comparedMs);
     await group.demand('a state that differs was not refilled', recoveryMs, () =>
@@ -251,7 +258,7 @@ function drawCore(group: SimGroup): NodeId[] {
     [able[i], able[j]] = [able[j]!, able[i]!];
   }
   const core: NodeId[] = [];
-  // A member that must be refilled does not vote before a leader has done that.
+  // A member that needs repair does not vote until a leader has repaired it.
   const { rotten, liar, losesWrites } = group.knobs;
   const votes = (id: NodeId): boolean => core.includes(id) && id !== rotten && id !== liar && losesWrites !== true;
   const enough = (): boolean => configurations.every((configuration) => hasQuorum(configuration, votes));
@@ -259,13 +266,14 @@ function drawCore(group: SimGroup): NodeId[] {
     if (core.length > 0 && enough()) break;
     core.push(id);
   }
-  // An old configuration may have lost its majority forever, and does not count.
+  // An old configuration may have lost its majority permanently, so fall back to all usable members.
   return enough() ? core : able;
 }
 
 /**
- * With the rule `completes`, in half of the runs the core's members get links to only one of them: a majority that is connected through one member has to work, too, even
- * when that one has missed entries. It must not lack more than the others still have in their logs, since then only a leader helps it.
+ * With the rule `completes`, in half of the runs the core's members are linked only to one of them, the hub. A majority
+ * that is connected through one member must make progress too, even if that member has missed entries. The hub must not
+ * lack more entries than the others still have in their logs, because then only a leader could help it.
  */
 function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
   const { knobs } = group;
@@ -283,7 +291,7 @@ function drawHub(group: SimGroup, core: readonly NodeId[]): NodeId | undefined {
   return hubs.sort((a, b) => a.log.lastIndex - b.log.lastIndex)[0]?.id;
 }
 
-/** Returns true if the core has committed a new entry. The leader may be outside of the core. */
+/** Returns a predicate that is true once the core has committed a new entry. The leader may be outside the core. */
 function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
   const wanted = group.checks.committed + 1;
   return () => {
@@ -292,8 +300,8 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
     const { raft } = leader.process.replica;
     const { voters } = raft.configuration;
     const { network } = group;
-    // A link from a leader outside of the core may be cut forever, while the other members have no reason to leave that leader.
-    // And damage to a disk may be found only now.
+    // A link from a leader outside the core may be cut forever, while the other members have no reason to abandon that
+    // leader. Also, disk damage may be discovered only now.
     const reached = core.filter(
       (id) =>
         voters.includes(id) &&
@@ -301,7 +309,8 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
         !network.isCut(id, leader.id) &&
         !isLost(group.nodes.get(id)?.fatals ?? []),
     );
-    // A leader whose state is corrupt has no snapshot to give, and only a member outside of the core could replace that state.
+    // A leader whose state is corrupt cannot send a snapshot, and only a member outside the core could replace that
+    // state.
     const lacksSnapshot = (id: NodeId): boolean =>
       (group.nodes.get(id)?.raft?.log.lastIndex ?? Infinity) < raft.log.firstIndex - 1;
     const isCorrupt =
@@ -309,7 +318,7 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
       alarmsOf(group, leader.id).some((alarm) => alarm.startsWith('STATE_DIVERGED'));
     if (isCorrupt && !hasQuorum(raft.configuration, (id) => reached.includes(id) && !lacksSnapshot(id))) return true;
     if (raft.commitIndex < wanted) return false;
-    // A leader outside of the core whose clock stands still commits, but repeats no lost message.
+    // A leader outside the core whose clock is frozen still commits, but never resends a lost message.
     if (!core.includes(leader.id) && leader.process.clock.isFrozen) return true;
     return reached.every((id) => (group.nodes.get(id)?.process?.replica?.raft.commitIndex ?? 0) >= wanted);
   };

@@ -1,4 +1,7 @@
-/** The smallest case that still fails in the same way: fewer faults, clients, nodes, and flaws of the network. */
+/**
+ * Shrinks a failing case to the smallest case that still fails in the same way: fewer faults, clients, nodes and
+ * network failures.
+ */
 import { type FaultRecord, smallest } from '../engine.ts';
 import type { Violation } from '../history.ts';
 import type { Knobs } from './knobs.ts';
@@ -20,7 +23,7 @@ export interface Shrunk {
   runs: number;
 }
 
-/** Undefined when the recorded run does not fail again in the same way. */
+/** Returns the smallest failing case, or undefined if the recorded failure cannot be reproduced. */
 export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Promise<Shrunk | undefined> {
   const [violation] = failed.violations;
   if (violation === undefined) return undefined;
@@ -44,7 +47,7 @@ export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Pro
           clients: clients.registers + clients.lists + clients.bank + clients.watchers + clients.locks,
           voters,
         });
-      // Without faults that this run could not begin.
+      // This run's faults exclude those that could not begin.
       return again;
     },
     faultsOf: ({ faults = [] }) => faults,
@@ -57,13 +60,13 @@ export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Pro
   return played && { kind, message, played, runs };
 }
 
-/** A message without names and numbers, which identifies the kind of violation. */
+/** Strips names and numbers from a message, so that it identifies the kind of violation. */
 export function shapeOf(message: string): string {
   const [first = ''] = message.split('\n');
   return first.replaceAll(/[a-z]*\d[\d.]*/g, '#').replaceAll(/(#,)+/g, '');
 }
 
-/** Each function makes one knob simpler; undefined when it is simple already. */
+/** Each function simplifies one knob, or returns undefined if that knob is already simple. */
 export const simplerKnobs: ((knobs: Knobs, faults: readonly FaultRecord[]) => Knobs | undefined)[] = [
   (knobs, faults) => {
     const last = faults.at(-1);

@@ -1,4 +1,7 @@
-/** Clients with a task of their own: they share a lock under leases, send transactions that must have no effect, or are in a hurry. */
+/**
+ * Special-purpose clients: they share a lock under leases, send transactions that must have no effect, or write in fast
+ * bursts.
+ */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
 import { readText, textOf, type Client } from './clients.ts';
@@ -6,11 +9,11 @@ import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
 
 const lockKey = 'lock/one';
-/** The part of the time to live that is certain although the leader's clock may run too fast (by up to a tenth). */
+/** The fraction of a lease's TTL that is guaranteed even if the leader's clock runs up to 10% fast. */
 const trusted = 0.85;
 const ttlsMs = [1000, 1500, 3000] as const;
 
-/** One time that a client holds the lock. */
+/** One period during which a client holds the lock. */
 interface Holding {
   by: string;
   lease: string;
@@ -20,13 +23,16 @@ interface Holding {
   takenMs: number;
   /** When the newest acknowledged renewal was requested. */
   renewedMs: number;
-  /** The lock was released, or a release was requested and has no answer. The client no longer relies on the lock. */
+  /**
+   * True if the lock was released, or a release was requested and is unanswered. The client no longer relies on the
+   * lock.
+   */
   released: boolean;
 }
 
 /**
- * Clients that share a lock under TTL leases. A client holds the lock until its lease expires or is revoked. The check: by the
- * common clock of the world nobody else gets the lock, and no lease expires, before the holder's time is over.
+ * Clients that share a lock under TTL leases. A client holds the lock until its lease expires or is revoked. The check
+ * is that, in world time, no other client gets the lock and no lease expires before the holder's time is over.
  */
 export class Locks {
   readonly #group: SimGroup;
@@ -70,7 +76,7 @@ export class Locks {
     if (!this.#running) return;
     const dice = client.prng.below(10);
     if (dice === 0) {
-      // The client forgets the lock, as a process that has died does.
+      // The client abandons the lock, as a crashed process would.
       this.#group.world.after(holding.ttlMs, () => this.#take(client));
       return;
     }
@@ -108,7 +114,7 @@ export class Locks {
     });
   }
 
-  /** Checks in the order of the store that each holder begins after the previous one has ended. */
+  /** Checks, in revision order, that each holder acquires the lock after the previous holder's time has ended. */
   judge(): void {
     const holdings = this.#holdings.toSorted((a, b) => a.revision - b.revision);
     for (const [at, holding] of holdings.entries()) {
@@ -169,7 +175,7 @@ export class Undo {
     });
   }
 
-  /** The same with a counter, and without leases, so that it runs at every command version. */
+  /** Like `loop`, but with a counter and without leases, so that it runs at every command version. */
   loopWithCounter(client: Client): void {
     if (!this.#running) return;
     const key = `undo/${client.name}`;
@@ -197,15 +203,15 @@ export class Undo {
 
 const everyMs = 6000;
 const stepMs = 0.5;
-/** More requests than a session remembers (store/sessions.ts). */
+/** The number of writes in a burst, which is more than a session remembers (store/sessions.ts). */
 const writes = 1300;
 const deadlineMs = 2000;
 const counterKey = 'hurry/count';
 const counterMax = 2 ** 40;
 
 /**
- * Sends many writes from one proposer so fast that its session forgets requests that are still on their way. Such a request must
- * be answered `unknown` and never executed. Each write adds one to a counter.
+ * Sends many writes from one proposer so fast that its session forgets requests that are still in flight. Such a
+ * request must be answered `unknown` and never executed. Each write adds one to a counter.
  */
 export class Hurry {
   readonly #group: SimGroup;
@@ -238,7 +244,7 @@ export class Hurry {
   #next(): void {
     this.#group.world.after(this.#prng.below(everyMs), () => {
       if (!this.#running) return;
-      // The leader's own writes use no link.
+      // Pick a member other than the leader, because the leader's own writes do not cross the network.
       const leader = this.#group.leader()?.id;
       const others = [...this.#group.running()].filter(({ id }) => id !== leader);
       const one = others[this.#prng.below(Math.max(1, others.length))];
@@ -247,7 +253,7 @@ export class Hurry {
     });
   }
 
-  /** Sends one write per turn, so that each has a sequence number of its own. */
+  /** Sends one write per event-loop turn, so that each has its own sequence number. */
   #write(process: GroupProcess, left: number): void {
     if (left === 0 || process.dead || !this.#running) {
       this.#next();
@@ -259,7 +265,7 @@ export class Hurry {
       ([result]) => {
         if (result?.ok === true) this.#acknowledged += 1;
       },
-      () => undefined, // The write was refused because too many wait, or its outcome is unknown.
+      () => undefined, // The write was rejected because too many are queued, or its outcome is unknown.
     );
     this.#group.world.after(stepMs, () => this.#write(process, left - 1));
   }

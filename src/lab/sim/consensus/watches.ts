@@ -1,6 +1,6 @@
 /**
- * Clients that watch, and the six promises of a watch: ordered, unique, atomic, reliable,
- * resumable, bookmarkable; through compaction, installed snapshots and the death of the node that served it.
+ * Watch clients, and checks of the six guarantees of a watch: ordered, unique, atomic, reliable, resumable and
+ * bookmarkable. They must hold across compaction, snapshot installation and the crash of the serving node.
  */
 import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
@@ -55,7 +55,7 @@ export class WatchClient {
     this.#resume();
   }
 
-  /** The number of the present attempt. Events of older attempts are ignored. */
+  /** The number of the current attempt. Events of older attempts are ignored. */
   #attempt = 0;
 
   #resume(): void {
@@ -129,7 +129,7 @@ export class WatchClient {
   #take(events: readonly StoreEvent[], segment: Segment): void {
     this.#client.world.counts.events += events.length;
     for (const { key, revision, type } of events) {
-      // A bookmark is a promise: nothing at or below it comes after it.
+      // A bookmark guarantees that no event at or below its revision follows it.
       if (revision <= segment.throughRevision)
         this.wrong.push(`${this.name} was past revision ${segment.throughRevision} and got ${revision} of ${key}`);
       segment.events.push({ key, revision, deleted: type === 'delete' });
@@ -159,7 +159,7 @@ export class WatchClient {
 /** The true sequence of events, read from the history of the node that has applied the most entries. */
 export class Truth {
   readonly #group: SimGroup;
-  /** By revision. */
+  /** The events, keyed by revision. */
   readonly #events = new Map<number, WatchedEvent>();
   /** The first and last revision of acknowledged transactions with several writes. */
   readonly #whole = new Map<number, number>();
@@ -179,7 +179,7 @@ export class Truth {
     this.#group.world.after(collectEveryMs, () => this.#look());
   }
 
-  /** Reads new events from the most advanced node. Other nodes may only be behind it. */
+  /** Reads new events from the most advanced node. The other nodes can only be behind it. */
   collect(): void {
     for (const node of this.#group.running()) {
       const { store } = node.process.replica;
@@ -226,7 +226,10 @@ export class Truth {
   readonly #revisionOf = new Map<string, number>();
   readonly #refused = new Set<string>();
 
-  /** A client was told that this write certainly does not happen. No read has to see it before it is overwritten. */
+  /**
+   * Records a write that was definitively rejected, so that it is caught even if it is overwritten before any read sees
+   * it.
+   */
   refuse(key: string, text: string): void {
     this.#refused.add(`${key} ${text}`);
     this.#checkRefused(`${key} ${text}`);

@@ -1,4 +1,4 @@
-/** The clients of a run, which use registers, lists, a bank and watches, and the checks of what they saw. */
+/** The clients of a run, which use registers, lists, a bank and watches, and the checks of their observations. */
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { checkLinearizable, type Operation, type RegisterInput, registerModel } from '../linearizability.ts';
@@ -21,9 +21,9 @@ export const dataRange = { from: 'd/', to: 'd0' };
 export interface GroupWorkload {
   readonly counts: ClientWorld['counts'];
   start(): void;
-  /** No new requests. */
+  /** Stops sending new requests. */
   stop(): void;
-  /** Every request has its answer. */
+  /** Returns true if every request has been answered. */
   isIdle(): boolean;
   /** Describes a request that has waited too long for a running process. */
   overdue(): string | undefined;
@@ -47,7 +47,7 @@ class Workload implements GroupWorkload {
   readonly #group: SimGroup;
   readonly #world: ClientWorld;
   readonly #registers = new Map<string, Operation<RegisterInput>[]>();
-  /** The number of the present set of registers. Registers of earlier sets are no longer written. */
+  /** The number of the current set of registers. Registers of earlier sets are no longer written. */
   #epochNow = 0;
   readonly #lists: ListTransaction[] = [];
   readonly #watchers: WatchClient[] = [];
@@ -279,7 +279,7 @@ class Workload implements GroupWorkload {
     this.#begin();
     client.propose(transaction, (got) => {
       this.#end();
-      // The condition fails when an earlier attempt without an answer has opened the bank.
+      // The condition fails if an earlier, unanswered attempt has already opened the bank.
       if (got.type === 'ok') this.#bankLoop(client);
       else client.later(() => this.#openBank(client));
     });

@@ -16,7 +16,10 @@ import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-o
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
 
 export const ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
-/** Without it a story's next request would come before any controller has seen the last one. */
+/**
+ * The latency of a request. Without it, a scenario's next request would arrive before any controller had seen the
+ * previous one.
+ */
 const LATENCY_MS = 5;
 const OBJECTS = { from: '/registry/', to: '/registry0' };
 const WATCH_BYTES_MAX = 64 * 1024 * 1024;
@@ -38,7 +41,7 @@ export type BarePorts = { clock: Clock; log: Log; random: Random } & Pick<
 >;
 
 export class BareCluster implements Api {
-  /** Its term is that of the leader. */
+  /** The committed log, whose term serves as the leader's term. */
   readonly log: CommittedLog;
   readonly registry: Registry;
   readonly #clock: Clock;
@@ -57,7 +60,7 @@ export class BareCluster implements Api {
       config: { serviceCidr: '10.96.0.0/16' },
     });
     const config = { serverAddress: '10.0.0.1:6443', version: VERSION };
-    // Only `start` uses the port.
+    // No Http port is needed, because only `start` uses it.
     this.#handle = createApiServer({
       http: undefined as unknown as Http,
       clock,
@@ -90,7 +93,7 @@ export class BareCluster implements Api {
     return await answer;
   }
 
-  /** One watch of the store, in the order of the log. Events are left out. */
+  /** Reports all object changes from a single store watch, in log order. Event objects are omitted. */
   follow(listener: (change: Change) => void): void {
     const { store } = this.log;
     const report = (type: Change['type'], key: string, value: Value): void => {

@@ -1,8 +1,8 @@
 /**
- * The simulator as the target of experiments on controllers: a bare cluster in virtual time, in which the controller under test
- * runs behind a gate, and the other built-in controllers run undisturbed.
- * Owns: the world of each run, and the instances in it.
- * Read next: src/lab/controllers/stage.ts (the seam), gated-client.ts, programs.ts, bare-cluster.ts.
+ * The simulator as the target of controller experiments: a bare cluster in virtual time, in which the controller under
+ * test runs behind a gate and the other built-in controllers run without faults.
+ * Owns: the world of each run, and the controller instances in it.
+ * Read next: src/lab/controllers/stage.ts (the interface), gated-client.ts, programs.ts, bare-cluster.ts.
  */
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -20,39 +20,41 @@ import { BUILT_INS, type BuiltInOptions, builtIns, type Process, type Program } 
 const HOUR_MS = 3_600_000;
 /** A write takes from 1 ms to this long, so that the order of writes differs between seeds. */
 const TRAVEL_MS_MAX = 4;
-/** The time of an instance to fill its caches. */
+/** The time that an instance gets to fill its caches. */
 const START_MS = 50;
 const FORM_MS = 2000;
-/** More events in one run mean an endless loop. */
+/** The event limit of one run. Exceeding it indicates an endless loop. */
 const EVENTS_MAX = 5_000_000;
 const DEFAULTS = { quietMs: 5000, patienceMs: 120_000 };
 
 export interface Simulation {
-  /** Calls `play` with a function that lets all promises settle, and rejects with an error that nobody has handled. */
+  /** Calls `play` with a function that lets all promises settle. Rejects if there is an unhandled error. */
   withTurns: <T>(play: (settle: () => Promise<void>) => Promise<T>) => Promise<T>;
   signal?: AbortSignal;
-  /** A built-in controller's name, 'all', or another program. */
+  /** The controller under test: a built-in controller's name, 'all', or another program. */
   subject: string | Program;
   /** The built-in controllers that run alongside the subject; by default all others. */
   others?: readonly string[];
   builtIn?: BuiltInOptions;
-  /** Called before each run, to add what else the subject needs: drivers, other clusters. */
+  /** Called before each run to add whatever else the controller under test needs, such as drivers or other clusters. */
   surround?: ((ground: Ground) => Promise<void>) | undefined;
-  /** No controller has run in the cluster before. */
+  /** If true, runs start from a cluster in which no controller has run yet. */
   isNew?: boolean;
   registry?: Omit<BarePorts, 'clock' | 'log' | 'random'>;
 }
 
 export interface Ground {
   cluster: BareCluster;
-  /** A clock, a log and random numbers for one more part of the world. */
+  /** Creates a clock, a log and a random source for an additional simulated component. */
   portsOf: (name: string) => Pick<Process, 'clock' | 'log' | 'random'>;
 }
 
 export function simulatedTarget(simulation: Simulation): Target {
   const { withTurns, isNew = false } = simulation;
   let formed: readonly Entry[] | undefined;
-  /** What the built-in controllers write in a new cluster would take a good part of each run, so it is written once. */
+  /**
+   * The initial writes of the built-in controllers would take much of each run, so they are recorded once and reused.
+   */
   const form = (): Promise<readonly Entry[]> => {
     const stage = new SimulatedStage({ ...simulation, others: BUILT_INS, surround: undefined }, -1);
     return withTurns((settle) => stage.run(() => stage.time.sleep(FORM_MS).then(() => stage.api.log.entries), settle));
@@ -77,13 +79,13 @@ class SimulatedStage implements Stage {
   /** The built-in controllers that are not under test. */
   readonly #others: readonly string[];
   #instances = 0;
-  /** Ends the story's waits once the controller has thrown. */
+  /** Rejects the scenario's waits once the controller has thrown. */
   readonly #thrown = Promise.withResolvers<never>();
 
   constructor(simulation: Simulation, seed: number, entries?: readonly Entry[]) {
     const { subject, builtIn, registry } = simulation;
     this.#simulation = simulation;
-    // Another hour for each seed shows which names and fields hold times.
+    // Each seed starts at a different hour, which reveals the names and fields that contain times.
     this.#world = createWorld(simEpochMs + (seed % 10_000) * HOUR_MS);
     this.#prng = createPrng(seed, 'controllers');
     const ports = this.#portsOf('server');
@@ -122,7 +124,7 @@ class SimulatedStage implements Stage {
 
   async #prepare(): Promise<void> {
     const { api } = this;
-    this.#thrown.promise.catch(() => undefined); // Those who sleep get it.
+    this.#thrown.promise.catch(() => undefined); // Callers of `sleep` receive this rejection.
     if (api.log.store.revision <= 1) await api.createNamespaces();
     await this.#simulation.surround?.({ cluster: api, portsOf: (name) => this.#portsOf(name) });
     if (this.#others.length === 0) return;
@@ -187,7 +189,10 @@ class SimulatedStage implements Stage {
   }
 }
 
-/** The controllers that are not under test keep working when the term changes. */
+/**
+ * Wraps a client so that its writes carry no term. The controllers that are not under test then keep working when the
+ * term changes.
+ */
 function unfenced(client: Client): Client {
   return {
     ...client,

@@ -1,4 +1,7 @@
-/** A `Client` whose requests and watch events pass the gate of an experiment: in the simulator, what a proxy is for real processes. */
+/**
+ * A `Client` whose requests and watch events pass through an experiment's gate. It is the simulator's equivalent of the
+ * proxy used for real processes.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { resourceName, type ResourceRef } from '#src/api/resources.ts';
@@ -17,11 +20,11 @@ type Result = Awaited<ReturnType<Client['batch']>>[number];
 
 export interface GatedSetup {
   gate: Gate;
-  /** The way of a request to the server. */
+  /** Waits for the time that a request takes to reach the server. */
   travel: () => Promise<void>;
-  /** The controller that uses this client, where an instance has several. */
+  /** The name of the controller that uses this client, if an instance runs several. */
   by?: string | undefined;
-  /** Gets each watch, to be cancelled when the instance is killed. */
+  /** Receives each watch, so that it can be cancelled when the instance is killed. */
   onWatch: (watch: ObjectWatch) => void;
 }
 
@@ -31,7 +34,7 @@ export function gatedClient(client: Client, { gate, travel, by, onWatch }: Gated
     return await ask();
   };
 
-  /** As when a proposal times out, a lost answer leaves the outcome of the whole batch unknown. */
+  /** A lost response leaves the outcome of the whole batch unknown, as when a proposal times out. */
   const gated = async (writes: readonly Write[], send: (write: Write) => Promise<Result>): Promise<Result[]> => {
     await travel();
     const results: Result[] = [];
@@ -81,7 +84,7 @@ export function gatedClient(client: Client, { gate, travel, by, onWatch }: Gated
   };
 }
 
-/** Reviews are created, but nothing is stored. */
+/** Returns true for an authentication or authorization review, which uses the create verb but stores nothing. */
 const isQuestion = (write: Write): boolean =>
   write.verb === 'create' && /^auth(orization|entication)\.k8s\.io$/.test(write.resource.group);
 
@@ -91,7 +94,7 @@ const resultOf = (written: Promise<KubeObject>): Promise<Result> =>
     (error: unknown) => ({ ok: false, error: error as Error }),
   );
 
-/** Not as a batch, which answers no reviews and returns no Scale. */
+/** Sends a write on its own, because a batch cannot answer reviews or return a Scale. */
 export function writeAlone(client: Client, write: Write, options: WriteOptions): Promise<KubeObject> {
   const { namespace } = write;
   const subresource = 'subresource' in write ? write.subresource : undefined;

@@ -1,4 +1,4 @@
-/** What runs as a controller in the simulator: built-in controllers, or a user's module. */
+/** The programs that run as controllers in the simulator: built-in controllers, or a user's module. */
 import { CONTROLLER_NAMES, type ControllersSetup, createControllers } from '#actors/controllers/controllers.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -14,14 +14,17 @@ import type { Gate } from '#src/lab/controllers/stage.ts';
 
 export const BUILT_INS: readonly string[] = [...CONTROLLER_NAMES, 'scheduler'];
 
-/** One instance's means. When it is killed, its timers never fire and its requests get no answer. */
+/**
+ * The dependencies of one controller instance. After the instance is killed, its timers never fire and its requests get
+ * no response.
+ */
 export interface Process {
   clock: Clock;
   log: Log;
   random: Random;
   /** `by` names the controller in findings. */
   clientOf: (user: string, by?: string) => Client;
-  /** For writes that do not go through a client. Absent: the program is not under test. */
+  /** The gate for writes that do not go through a client; absent if the program is not under test. */
   gate?: Gate;
   /** Makes this instance the leader, and returns its term. */
   lead: () => number;
@@ -32,7 +35,7 @@ export type Program = (process: Process) => void;
 /** The settings and outside services of the built-in controllers. */
 export type BuiltInOptions = Omit<ControllersSetup, 'client' | 'clientOf' | 'cache' | 'clock' | 'log' | 'random'>;
 
-/** These controllers with one cache, as on a leader. */
+/** Returns a program that runs the named built-in controllers with one shared cache, as on a leader. */
 export function builtIns(names: readonly string[], options: BuiltInOptions = {}): Program {
   const manager = 'system:kube-controller-manager';
   return ({ clientOf, lead, clock, log, random }) => {
@@ -56,7 +59,7 @@ export function builtIns(names: readonly string[], options: BuiltInOptions = {})
   };
 }
 
-/** What the default export of a controller's module is called with, once for each instance. */
+/** The argument passed to the default export of a controller module, once for each instance. */
 export interface ControllerContext extends Pick<Process, 'clock' | 'log' | 'random'> {
   client: Client;
   env: Readonly<Record<string, string>>;

@@ -1,45 +1,52 @@
 /**
- * A protocol of one's own in the place of Raft (docs/developers/laboratory.md). A core decides in which order commands happen. The simulator has
- * everything else: disk, links, clock, clients, store and checks. A core knows neither what a command means nor how a message travels.
- * Read next: host.ts (what carries a core), kontiki.ts (Kontiki's own Raft behind this interface).
+ * The interface for a custom protocol that replaces Raft (docs/developers/laboratory.md). A core decides the order of
+ * commands. The simulator provides everything else: disk, links, clock, clients, store and checks. A core knows neither
+ * what a command means nor how a message is transported.
+ * Read next: host.ts (runs a core), kontiki.ts (Kontiki's own Raft behind this interface).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { shown } from '#src/base/shape.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
-/** One member's part of a protocol. After each call of another method the simulator calls `next` until it has nothing more. */
+/**
+ * One member's instance of a protocol. After each call to another method, the simulator calls `next` until it returns
+ * undefined.
+ */
 export interface Core {
   /** Called at `wakeMs` or later. */
   tick(nowMs: number): void;
-  /** A message of another member has arrived. Messages may be late, lost or out of order. */
+  /** Delivers a message from another member. Messages may be late, lost or out of order. */
   receive(from: NodeId, message: unknown): void;
-  /** A command is to be decided. False: not here, ask `leader`. */
+  /** Proposes a command. Returns false if this member cannot accept it and the caller should try `leader`. */
   propose(command: Uint8Array): boolean;
-  /** A client wants to read everything that was acknowledged before this call. False: not here, ask `leader`. */
+  /**
+   * Starts a read that must see everything acknowledged before this call. Returns false if this member cannot serve it
+   * and the caller should try `leader`.
+   */
   read(id: number): boolean;
-  /** The first `count` writes of this process are on the disk. */
+  /** Notifies the core that the first `count` writes of this process are on disk. */
   written(count: number): void;
   next(): Work | undefined;
-  /** The member that takes commands now. A protocol without a leader names the member itself. */
+  /** The member that currently accepts commands. In a leaderless protocol, this is the member itself. */
   readonly leader: NodeId | undefined;
   /** When `tick` is due next, in ms of this member's clock. */
   readonly wakeMs: number;
-  /** The member's state in the words of the protocol, for traces: `{ role: 'follower', term: 3 }`. */
+  /** The member's state in the protocol's own terms, for traces: `{ role: 'follower', term: 3 }`. */
   readonly shown?: Record<string, string | number>;
-  /** The process has ended. */
+  /** Called when the process has exited. */
   close?(): void;
 }
 
 export interface Work {
-  /** Kept on the disk, and given back after a restart. */
+  /** A record to store on disk. It is passed back in `recovered` after a restart. */
   write?: unknown;
-  /** Messages that leave when this write, and all before it, are on the disk. */
+  /** Messages to send once this write and all earlier writes are on disk. */
   send?: Letter[];
-  /** Messages that promise nothing: they leave at once. */
+  /** Messages to send immediately, because they promise nothing about durability. */
   sendNow?: Letter[];
-  /** Commands that are decided, in order. A process that was started again begins with the very first. */
+  /** Newly decided commands, in order. A restarted process begins again with the very first command. */
   decided?: Uint8Array[];
-  /** Reads that can be answered with everything that was decided until now. */
+  /** The ids of reads that can be answered from everything decided so far. */
   readable?: number[];
 }
 
@@ -48,33 +55,33 @@ export interface Letter {
   message: unknown;
 }
 
-/** What a process of a member begins with. */
+/** The parameters with which a member's process starts its core. */
 export interface Start {
   self: NodeId;
-  /** All members, `self` included. They stay the same. */
+  /** All members, including `self`. Membership never changes. */
   members: readonly NodeId[];
-  /** The time of this member's clock, in ms. It only grows. */
+  /** Returns the time of this member's monotonic clock, in ms. */
   now: () => number;
-  /** Everything that reached the disk, the oldest first. */
+  /** All records that reached the disk, oldest first. */
   recovered: unknown[];
-  /** From 0 up to 1, from the seed of the run. */
+  /** Returns a random number in [0, 1), derived from the run's seed. */
   random: () => number;
 }
 
 export interface CoreMaker {
   make: (start: Start) => Core;
-  /** Its messages and writes are never changed after they were given away, so that nothing has to be copied. */
+  /** True if the core never mutates messages and writes after returning them, so that they need not be copied. */
   isTrusted?: boolean;
-  /** Every call of the core runs within this, so that Math.random and Date follow the seed, too. */
+  /** Wraps every call to the core, so that Math.random and Date also follow the seed. */
   within?: <T>(act: () => T) => T;
 }
 
-/** A core that has more to do in one turn than this is in an endless loop. */
+/** The maximum number of work items in one turn. A core that returns more is in an endless loop. */
 const WORKS_MAX = 10_000;
 
 /**
- * Calls a core, and checks what it gives. Every mistake is a Fault LAB_CORE that names the member and the call: what a core does wrong must
- * never look like a mistake of the simulator.
+ * Calls a core and validates what it returns. Every error becomes a LAB_CORE Fault that names the member and the call,
+ * so that a bug in a core never looks like a bug in the simulator.
  */
 export class CheckedCore {
   readonly #self: NodeId;
@@ -111,7 +118,7 @@ export class CheckedCore {
     this.#core.close?.();
   }
 
-  /** Everything that the core has to do now. */
+  /** Yields all the work that the core has pending. */
   *works(): Generator<Work, void, void> {
     for (let count = 0; ; count += 1) {
       if (count === WORKS_MAX) this.#refuse(`gave ${WORKS_MAX} works in one turn: 'next' must end with undefined`);

@@ -1,7 +1,7 @@
 /**
- * Carries one's own core (core.ts) in a process of a simulated member: its disk, its links, its timer, the store and the clients' requests.
- * To clients, faults and checks it looks like a replica.
- * A command is a batch of the store under a session and a sequence number, so that a command that was proposed twice happens once.
+ * Runs a custom core (core.ts) in the process of a simulated member, and provides its disk, links, timer, store and
+ * client requests. To clients, faults and checks it looks like a replica. A command is a store batch with a session and
+ * a sequence number, so that a command that is proposed twice is applied once.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
@@ -16,17 +16,20 @@ import type { NodeClock } from '../clock.ts';
 import type { SimDisk } from '../disk.ts';
 import { CheckedCore, type CoreMaker, type Letter } from './core.ts';
 
-/** The core's own messages. Traces and counts show this channel. */
+/** The channel for the core's own messages. Traces and counts show this channel. */
 export const CORE_CHANNEL = 'raft';
 const PROPOSE = 'core/propose';
 const READ = 'core/read';
 const READABLE = 'core/readable';
-/** What is not decided by then is proposed again, perhaps at another member. */
+/** A command that is not decided within this time is proposed again, possibly at another member. */
 const AGAIN_MS = 250;
 const LOOK_MS = 25;
-/** A disk that was full is tried again after this. */
+/** The retry delay after a write failed on a full disk. */
 const FULL_MS = 100;
-/** A process whose disk hangs ends, so that it does not lead without deciding anything (docs/developers/raft-traps.md A3.19). */
+/**
+ * A process whose disk hangs for this long exits, so that it does not lead without deciding anything
+ * (docs/developers/raft-traps.md A3.19).
+ */
 const HUNG_MS = 2000;
 const VERSION = 2;
 
@@ -34,15 +37,15 @@ export interface HostOptions {
   maker: CoreMaker;
   self: NodeId;
   members: readonly NodeId[];
-  /** Differs for each process of the member. */
+  /** A number that differs for each process of the member. */
   incarnation: number;
   clock: NodeClock;
   disk: SimDisk;
   peers: Peers;
   random: () => number;
-  /** What this member's processes have written so far; the disk says how much of it is left. */
+  /** All records that this member's processes have written. The disk determines how many of them survived. */
   records: unknown[];
-  /** A command is decided at this place of the order. */
+  /** Called when a command is decided at position `slot` of the order. */
   onDecided: (slot: number, command: Uint8Array) => void;
   onProposed: (command: Uint8Array) => void;
   onFatal: (fault: unknown) => void;
@@ -55,7 +58,7 @@ const CHANGES = [
 interface Asked<T> {
   untilMs: number;
   askedMs: number;
-  /** It may have reached a core: without an answer it is unknown whether it happens. */
+  /** True if the request may have reached a core, so that without a response its outcome is unknown. */
   isOut: boolean;
   done: (value: T) => void;
   failed: (fault: Fault) => void;
@@ -66,7 +69,7 @@ type Reading = Asked<StoreView> & { id: number; slot: number | undefined };
 export async function createCoreHost(options: HostOptions): Promise<Replica> {
   const journal = await Journal.open(options);
   const host = new CoreHost(options, journal);
-  // Clients, faults and checks use these parts of a replica. A protocol of one's own has no others.
+  // Clients, faults and checks use only the parts of a replica that the host implements.
   return host as unknown as Replica;
 }
 
@@ -83,7 +86,8 @@ class CoreHost {
   };
   readonly members = {
     status: () => ({ alarms: [] }),
-    // Faults that ask for this change nothing: the members of such a run stay, and nobody can be told to lead.
+    // Membership and leadership changes are rejected: in such a run the members are fixed and leadership cannot be
+    // transferred.
     ...Object.fromEntries(CHANGES.map((name) => [name, () => Promise.reject(new Fault('LAB_CORE', name, 'never'))])),
   };
   readonly #options: HostOptions;
@@ -92,7 +96,7 @@ class CoreHost {
   readonly #session: string;
   readonly #proposals = new Map<number, Proposal>();
   readonly #readings = new Map<number, Reading>();
-  /** Reads that this core confirms for others: who asked, and under which id. */
+  /** The reads that this core confirms for other members, each with the requester and its id. */
   readonly #guests = new Map<number, { from: NodeId; id: number }>();
   #sequence = 0;
   #lastRead = 0;
@@ -143,7 +147,7 @@ class CoreHost {
 
   // ── the core's work ─────────────────────────────────────────────────────────────────────────
 
-  /** Calls the core, and carries out what follows at the end of the turn. */
+  /** Calls the core, and performs the resulting work at the end of the event-loop turn. */
   #do(act: () => void): void {
     if (this.#isStopped) return;
     try {
@@ -173,7 +177,7 @@ class CoreHost {
   #work(): void {
     for (const { write, send = [], sendNow = [], decided = [], readable = [] } of this.#core.works()) {
       this.#post(sendNow);
-      // Before the first write of a turn is on its way nothing is lost by waiting for those of the turn before.
+      // Messages without a write of their own still wait for the earlier writes that the journal has pending.
       if (write !== undefined || (send.length > 0 && this.#journal.isBusy))
         this.#journal.add(write === undefined ? undefined : this.#own(write), () => this.#post(send));
       else this.#post(send);
@@ -199,7 +203,7 @@ class CoreHost {
     if (waitMs === Infinity) return;
     this.#timer = clock.after(Math.max(0, waitMs), () =>
       this.#do(() => {
-        // The clock may be a hair short of the time for which the timer was set.
+        // The clock may be slightly before the time for which the timer was set.
         const nowMs = Math.max(clock.monotonicMs(), this.#core.wakeMs);
         this.#core.tick(nowMs);
         if (this.#core.wakeMs <= nowMs)
@@ -212,7 +216,7 @@ class CoreHost {
     );
   }
 
-  /** What one member changes must not change what another one has. */
+  /** Copies a value, so that one member's mutations cannot affect another member. */
   #own<T>(value: T): T {
     return this.#options.maker.isTrusted === true ? value : structuredClone(value);
   }
@@ -226,7 +230,7 @@ class CoreHost {
     this.slot += 1;
     this.#options.onDecided(this.slot, command);
     const [session, sequence] = ownerOf(command);
-    // The session of a proposer begins with its first command. Every member does the same here.
+    // A proposer's session is opened by its first command. Every member does this identically.
     const opening = encodeCommand({ version: 1, type: 'openSession', session });
     this.store.apply({ index: 2 * this.slot, term: 0, data: opening });
     const items = this.store.apply({ index: 2 * this.slot + 1, term: 0, data: contentOf(command) });
@@ -280,7 +284,7 @@ class CoreHost {
     }
     for (const [id, reading] of [...this.#readings]) {
       if (reading.slot !== undefined || !isDue(reading)) continue;
-      // An answer to the attempt before says nothing of this one: each has an id of its own.
+      // Each attempt gets its own id, because a response to the previous attempt says nothing about this one.
       this.#readings.delete(id);
       this.#lastRead += 1;
       reading.id = this.#lastRead;
@@ -291,7 +295,7 @@ class CoreHost {
     }
   }
 
-  /** The core says that a read sees everything that it has to. */
+  /** Completes a read that the core has confirmed as up to date. */
   #answer(id: number): void {
     const guest = this.#guests.get(id);
     this.#guests.delete(id);
@@ -306,7 +310,7 @@ class CoreHost {
     reading.done(this.store);
   }
 
-  /** Looks from time to time after requests without an answer. */
+  /** Periodically checks for a hung disk and for unanswered requests. */
   #look(): void {
     if (this.#isStopped) return;
     const nowMs = this.#options.clock.monotonicMs();
@@ -329,7 +333,7 @@ class CoreHost {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** The proposer's name and number precede the bytes of the store. */
+/** Prefixes the store's bytes with the proposer's session name and sequence number. */
 function withOwner({ session, sequence }: { session: string; sequence: number }, content: Uint8Array): Uint8Array {
   const owner = encoder.encode(`${session} ${sequence}\n`);
   const command = new Uint8Array(owner.length + content.length);
@@ -346,12 +350,15 @@ const contentOf = (command: Uint8Array): Uint8Array => command.subarray(command.
 
 // ── the disk ────────────────────────────────────────────────────────────────────────────────────
 
-/** This many bytes hold the number of a record. Sectors are a multiple of it, so that a record is written whole or not at all. */
+/**
+ * The bytes that hold one record's number. The sector size is a multiple of this, so that a record is written
+ * atomically.
+ */
 const RECORD_BYTES = 64;
 
 /**
- * What a core has written, in order. The simulated disk decides what a power cut leaves. It holds the numbers of the records only; the records
- * themselves stay in the memory of the run, which saves the encoding.
+ * The records that a core has written, in order. The simulated disk decides which of them survive a power cut. The disk
+ * holds only the record numbers; the records themselves stay in memory, which avoids encoding them.
  */
 class Journal {
   readonly found: unknown[] = [];
@@ -360,9 +367,9 @@ class Journal {
   readonly #records: unknown[];
   #waiting: { record: unknown; then: () => void }[] = [];
   #isWriting = false;
-  /** When the write that is under way began. */
+  /** The time at which the write in progress began. */
   sinceMs = Infinity;
-  /** Records on the disk, and those of this process among them. */
+  /** The number of records on disk. `#written` counts those written by this process. */
   #length = 0;
   #written = 0;
 
@@ -378,7 +385,8 @@ class Journal {
     const size = await journal.#file.size();
     const bytes = await journal.#file.read(0, size);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    // Records behind a lost one are of an earlier process, and have lower numbers than what was written over the lost one.
+    // Records after a lost record belong to an earlier process, and have lower numbers than the record that overwrote
+    // the lost one.
     for (let at = 0, last = 0; at + RECORD_BYTES <= bytes.length; at += RECORD_BYTES) {
       const number = view.getUint32(at);
       if (number <= last || number > records.length || view.getUint32(at + 4) !== ~number >>> 0) break;
@@ -397,7 +405,7 @@ class Journal {
     this.#waiting.push({ record, then });
   }
 
-  /** Writes what waits, one sync for all of it. */
+  /** Writes all queued records with a single sync. */
   async flush(written: (count: number) => void): Promise<void> {
     if (this.#isWriting) return;
     this.#isWriting = true;
@@ -439,7 +447,7 @@ class Journal {
 
 // ── what others see ─────────────────────────────────────────────────────────────────────────────
 
-/** The member in the words that faults, phases and traces have for a Raft core. */
+/** Presents the member with the fields of a Raft core that faults, phases and traces expect. */
 function seenAsRaft(host: Pick<CoreHost, 'slot' | 'leader' | 'shown'>, { self, members }: HostOptions) {
   const log = {
     firstIndex: 1,

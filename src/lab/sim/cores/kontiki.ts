@@ -1,6 +1,6 @@
 /**
- * Kontiki's own Raft behind the interface for protocols of one's own: `core: kontiki`. So protocols are compared alone, without the log,
- * snapshots and retries that a whole replica has around its core.
+ * Kontiki's own Raft behind the interface for custom protocols: `core: kontiki`. This allows protocols to be compared
+ * on their own, without the log, snapshots and retries that a complete replica adds around its core.
  */
 import { Raft, RAFT_DEFAULTS, bootstrapState, type RaftRules } from '#src/consensus/raft/raft.ts';
 import type { Entry, HardState, NodeId, Message, Ready } from '#src/consensus/raft/types.ts';
@@ -25,7 +25,7 @@ export const kontikiCore = (pace: Pace, rules?: Partial<RaftRules>): CoreMaker =
 class KontikiCore implements Core {
   readonly #raft: Raft;
   readonly #tickMs: number;
-  /** The readies with something to write, in order. */
+  /** The Ready batches that have something to write, in order. */
   readonly #writes: number[] = [];
   #written = 0;
   #tickedMs: number;
@@ -97,7 +97,10 @@ class KontikiCore implements Core {
     };
   }
 
-  /** Reads wait for the entry with which they were confirmed. */
+  /**
+   * Returns the confirmed reads that can be answered. Each read waits until the entry at its read index has been handed
+   * over.
+   */
   #confirmed(reads: Ready['reads'], handedIndex = 0): number[] {
     this.#reads.push(...reads);
     const index = Math.max(handedIndex, this.#raft.appliedIndex);
@@ -108,7 +111,10 @@ class KontikiCore implements Core {
   #reads: Ready['reads'] = [];
 }
 
-/** The log as its writes have left it: each begins at the index of its first entry, and cuts what was behind. */
+/**
+ * Rebuilds the log from the recovered writes. Each write starts at the index of its first entry and truncates what
+ * followed.
+ */
 function foldedInto(first: { hardState: HardState; entries: Entry[] }, recovered: readonly Written[]): Written {
   let { hardState } = first;
   const log = [...first.entries];

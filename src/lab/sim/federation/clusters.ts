@@ -1,6 +1,6 @@
 /**
- * A federation of simulated clusters: groups of replicas in one world, whose leaders run the members of another group. That group is
- * verified by the same checks as each of its clusters.
+ * A federation of simulated clusters. Each cluster is a Raft group in one shared world, and its leader runs the
+ * cluster's member of the federation's own Raft group. That group is verified by the same checks as the clusters.
  * Read next: run.ts (a run of a seed).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -29,7 +29,7 @@ export interface SimCluster {
   group: SimGroup;
 }
 
-/** The member of a node's process. */
+/** The federation member that belongs to a node's process. */
 interface Attached {
   process: RunningNode['process'];
   member: ClusterMember;
@@ -40,7 +40,7 @@ export class SimFederation extends HostedStage implements GroupState {
   readonly world: World = createWorld();
   readonly prng: Prng;
   readonly trace: Trace = createTrace();
-  /** Messages between clusters, under their names. */
+  /** The messages between clusters, addressed by cluster name. */
   readonly network: PlainNetwork;
   readonly wide: WideLinks;
   readonly knobs: Knobs;
@@ -49,7 +49,7 @@ export class SimFederation extends HostedStage implements GroupState {
   readonly favoursAsEver = true;
   readonly clusters: SimCluster[];
   readonly checks: GroupChecks;
-  /** How often a member was opened, and the longest time that it took. */
+  /** The number of times that a federation member was opened. */
   opened = 0;
   readonly #attached = new Map<string, Attached>();
 
@@ -87,7 +87,7 @@ export class SimFederation extends HostedStage implements GroupState {
   }
 
   suspect(): void {
-    // What a cluster keeps after a power cut is checked in its own group.
+    // What a cluster retains after a power cut is checked in the cluster's own group.
   }
 
   /** All violations, also those inside clusters. */
@@ -95,7 +95,7 @@ export class SimFederation extends HostedStage implements GroupState {
     return [...this.violations, ...this.clusters.flatMap(({ group }) => group.violations)];
   }
 
-  /** The federation as the newest leader of this cluster has it. */
+  /** Returns the Federation held by this cluster's newest leader. */
   federationOf(cluster: string): Federation | undefined {
     const { group } = this.clusters.find(({ name }) => name === cluster)!;
     const leader = group.leader();
@@ -128,7 +128,7 @@ export class SimFederation extends HostedStage implements GroupState {
     this.checks.afterEvent();
   }
 
-  /** A replica that has just started gets the duty to run the cluster's member while it leads. */
+  /** Makes a newly started replica run the cluster's federation member whenever it is leader. */
   #attach({ name }: SimCluster, { id, process }: RunningNode): void {
     const place = placeOf(name, id);
     if (this.#attached.get(place)?.process === process) return;
@@ -174,7 +174,7 @@ export class SimFederation extends HostedStage implements GroupState {
     };
   }
 
-  /** Lets the other clusters into the group that the first one has founded. */
+  /** Adds a cluster to the federation's group, which the first cluster has founded. */
   async join(cluster: string): Promise<void> {
     const founder = [...this.running()].find(({ process }) => process.replica.raft.role === 'leader');
     const { members } = founder!.process.replica;
@@ -194,16 +194,16 @@ const isPreVote = ({ channel, message }: Delivery): boolean =>
 const clusterOf = (place: string): string => place.split('/', 1)[0]!;
 
 /**
- * The links between simulated clusters. Each process of a cluster's member has a place of its own in a plain network, and is reached by
- * the cluster's name: at the newest process that the sender has a link to. So a deposed leader that some clusters still reach keeps taking
- * part there, as on real machines.
+ * The links between simulated clusters. Each process that runs a cluster's member is a separate node in the simulated
+ * network. A message addressed to a cluster goes to the newest process that the sender has a link to. So a deposed
+ * leader that some clusters can still reach keeps participating for them, as on real machines.
  */
 class WideLinks {
   readonly network: PlainNetwork;
   /** The processes of each cluster's member, the newest first. */
   readonly #processes = new Map<string, Process[]>();
 
-  /** `seen` gets the messages of all processes under the names of their clusters. */
+  /** `seen` receives the messages of all processes, labelled with the names of their clusters. */
   constructor(network: PlainNetwork, seen: Pick<PlainNetwork, 'observe' | 'arriving'>) {
     this.network = network;
     const named = (delivery: Delivery): Delivery => ({
@@ -211,8 +211,8 @@ class WideLinks {
       from: clusterOf(delivery.from),
       to: clusterOf(delivery.to),
     });
-    // The checks know the newest process of a member. What another one has received decides only about its pre-votes, which
-    // promise nothing.
+    // The checks track only the newest process of a member. What an older process has received affects only its
+    // pre-votes, which promise nothing.
     network.observe = (delivery) => {
       if (!isPreVote(delivery) || this.#isNewest(delivery.from)) seen.observe?.(named(delivery));
     };
@@ -263,7 +263,7 @@ class WideLinks {
     };
   }
 
-  /** The node has crashed. */
+  /** Removes the processes of a node that has crashed. */
   lost(place: string, kind: 'power' | 'process'): void {
     const cluster = clusterOf(place);
     const left = this.#processes.get(cluster) ?? [];

@@ -1,6 +1,6 @@
 /**
- * A run of a federation from a seed: clients write and read through all clusters, while clusters lose their leaders, are cut off and heal.
- * In the end every acknowledged record must be there, in every cluster.
+ * Runs a federation from a seed: clients write and read through all clusters, while clusters lose their leaders, are
+ * cut off and recover. At the end, every cluster must have every acknowledged record.
  */
 import type { PlainNetwork } from '../consensus/network.ts';
 import { Faults, Rounds, type FaultRecord, type SimHost } from '../engine.ts';
@@ -33,7 +33,7 @@ export interface FederationResult {
   reads: number;
   /** How often a cluster has opened its member. */
   opened: number;
-  /** Terms of the federation that had a leader. */
+  /** The number of federation terms that had a leader. */
   leaders: number;
   faults: Partial<Record<Kind, number>>;
   virtualMs: number;
@@ -86,7 +86,10 @@ export async function runFederation(
   };
 }
 
-/** Writes that are acknowledged must stay, and a read must see all that was acknowledged before it began. */
+/**
+ * The federation's clients. They check that acknowledged writes persist, and that a read sees everything acknowledged
+ * before it began.
+ */
 class Clients {
   readonly acknowledged = new Map<string, string>();
   reads = 0;
@@ -125,7 +128,10 @@ class Clients {
     });
   }
 
-  /** Through any process that believes to run a member: a deposed one may refuse, and must not lie. */
+  /**
+   * Sends a request through any process that believes it runs a member. A deposed member may reject it, but must not
+   * return wrong data.
+   */
   #act(): void {
     const federations = [...this.#sim.federations()];
     if (federations.length === 0) return;
@@ -141,7 +147,7 @@ class Clients {
           const message = `a read through ${self} at ${asked} ms saw revision ${revision}, and ${least} was acknowledged before`;
           this.#sim.report({ kind: 'stale', message });
         })
-        .catch(() => undefined); // Refused, or too late: it promised nothing.
+        .catch(() => undefined); // A read that was rejected or timed out guarantees nothing.
       return;
     }
     const key = `objects/${(this.#count += 1)}`;
@@ -155,11 +161,14 @@ class Clients {
         this.acknowledged.set(key, self);
         this.#newest = Math.max(this.#newest, ...result.revisions);
       })
-      .catch(() => undefined); // It may have happened or not.
+      .catch(() => undefined); // The write may or may not have taken effect.
   }
 }
 
-/** The first of its nodes is a cluster, and `link-cut` has the other side as the second. */
+/**
+ * A federation fault. The first of its `nodes` is a cluster; for `link-cut`, the second is the cluster on the other
+ * side.
+ */
 type FederationFault = FaultRecord<Kind>;
 
 function drawFault({ clusters }: SimFederation, prng: Prng, atMs: number): FederationFault | undefined {
@@ -176,7 +185,7 @@ function begin(sim: SimFederation, { kind, nodes: [name, other] }: FederationFau
   const { group } = cluster;
   const all = [...group.nodes.keys()];
   const leader = group.leader()!;
-  // Traced last: what a fault does to links is in the trace, too.
+  // The fault is traced last, because its effects on links also appear in the trace.
   const begun = (end: () => void): (() => void) => {
     sim.trace.text(`${kind} ${name}`);
     return end;
@@ -224,7 +233,7 @@ function cutWide(
   return cutWays(sim.wide.network, ways);
 }
 
-/** Cuts both directions of each. */
+/** Cuts both directions of each link. */
 function cutWays(network: PlainNetwork, ways: readonly (readonly [string, string])[]): () => void {
   for (const [a, b] of ways) {
     network.cut(a, b);

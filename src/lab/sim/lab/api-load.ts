@@ -1,6 +1,7 @@
 /**
- * The requests of an experiment through the API of whole nodes, simulated or real ones. Each request is sent at its planned time,
- * to one node after the other until one answers. The answers are checked like every history of the simulator.
+ * Sends the requests of an experiment through the API of complete nodes, simulated or real. Each request is sent at its
+ * planned time, to one node after another until one responds. The responses are checked like any other history in the
+ * simulator.
  */
 import { requestsOf, type Request } from '#src/lab/chance.ts';
 import type { World } from '#src/lab/experiment.ts';
@@ -8,14 +9,17 @@ import { checkHistory, type FinalState, type ReadOperation, type Violation, type
 
 const path = '/api/v1/namespaces/default/configmaps';
 const retryMs = 50;
-/** A client gives up after this. */
+/** The time after which a client gives up on a request. */
 const giveUpMs = 10_000;
 
 /** Access to the nodes, and the clock. */
 export interface ApiHost {
   nowMs(): number;
   wait(ms: number): Promise<void>;
-  /** Sends a request to the node with the number `turn`, modulo the number of nodes. Status 0 means no answer. Never rejects. */
+  /**
+   * Sends a request to the node with index `turn`, modulo the number of nodes. Status 0 means no response. Never
+   * rejects.
+   */
   call(turn: number, method: string, path: string, body?: unknown): Promise<{ status: number; body: unknown }>;
 }
 
@@ -43,7 +47,7 @@ export class ApiLoad {
     this.#prefix = prefix;
   }
 
-  /** Resolves at the end of the measured time. Requests that still wait continue. */
+  /** Sends the load and resolves at the end of the measured period. Pending requests continue. */
   async play(world: World, seed: number): Promise<void> {
     const host = this.#host;
     const startedMs = host.nowMs();
@@ -102,7 +106,7 @@ export class ApiLoad {
     const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: key }, data };
     for (let turn = member; host.nowMs() - invokedMs < giveUpMs; turn += 1) {
       const answer = await host.call(turn, 'POST', path, body);
-      // An earlier attempt without an answer has created the object, at an unknown time.
+      // An earlier, unanswered attempt has already created the object, at an unknown time.
       if (answer.status === 409) return;
       if (answer.status === 201) {
         write.completedMs = host.nowMs();
@@ -116,7 +120,7 @@ export class ApiLoad {
     }
   }
 
-  /** `isLocal` reads the state of the asked node (resourceVersion=0), which may be old. */
+  /** With `isLocal`, reads the queried node's own state (resourceVersion=0), which may be stale. */
   async #read({ member, key: place }: Request, isLocal: boolean): Promise<void> {
     const host = this.#host;
     const wanted = this.#known.at(-1 - (place % Math.max(1, this.#known.length)));
@@ -139,7 +143,7 @@ export class ApiLoad {
   }
 }
 
-/** The final state of a real node, from its answer to a list request. */
+/** Builds the final state of a real node from its response to a list request. */
 export function finalOf(node: string, list: unknown, prefix: string): FinalState {
   const { items, metadata } = list as { items: Stored[]; metadata: { resourceVersion: string } };
   const own = items.filter((item) => item.metadata.name.startsWith(prefix));

@@ -1,4 +1,7 @@
-/** Causes the faults of an experiment in the consensus tier: those of the simulator, and some that only experiments need. */
+/**
+ * Injects the faults of an experiment in the consensus tier: the simulator's faults, and some that only experiments
+ * need.
+ */
 import type { World } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import { linkConditionsOf, type PlannedFault, type LinkConditions } from '#src/lab/chance.ts';
@@ -7,7 +10,10 @@ import { GroupFaults } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
 import type { Delivery } from '../consensus/network.ts';
 
-/** Faults of processes, which have no effect on a node without one. Faults of links wait for the next process. */
+/**
+ * The faults that act on a process and so have no effect on a node that is down. Link faults, in contrast, also apply
+ * to the node's next process.
+ */
 export const OF_PROCESSES: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'kill',
   'power',
@@ -33,7 +39,7 @@ export class LabFaults {
   onFault: ((text: string) => void) | undefined;
   /** The number of faults without a victim, because there was no leader. */
   missed = 0;
-  /** The number of faults of processes whose victims were all down. */
+  /** The number of process faults whose victims were all down. */
   idle = 0;
 
   constructor(group: SimGroup, world: World, seed: number) {
@@ -112,9 +118,9 @@ export class LabFaults {
   }
 
   /**
-   * The fault of the measurements by Ongaro and Ousterhout (Raft §9.3). The first follower gets none of the last entries, the
-   * second gets one, and so on, so that some cannot be elected. Then a heartbeat reaches all at about the same time, and the
-   * leader dies before the next one.
+   * The fault used in the measurements by Ongaro and Ousterhout (Raft §9.3). The first follower gets none of the last
+   * entries, the second gets one, and so on, so that some followers cannot be elected. Then a heartbeat reaches all of
+   * them at about the same time, and the leader dies before the next one.
    */
   #lastHeartbeat({ lastsMs, part }: { lastsMs: number; part: number }): void {
     const { network, world, knobs } = this.#group;
@@ -149,5 +155,5 @@ export class LabFaults {
   }
 }
 
-/** Longer than a write takes, so that each write has an entry of its own. */
+/** The interval between writes. It is longer than a write takes, so that each write gets its own entry. */
 const unevenEveryMs = 15;

@@ -1,7 +1,8 @@
 /**
- * The requests of an experiment. Each is sent at its planned time, independent of earlier ones, to one member after the other
- * until one answers. Answers are checked at once by the store's revisions: a linearizable read shows at least the newest revision
- * that any client knew before the read began, and each revision has the text that was written with it.
+ * Sends the requests of an experiment. Each is sent at its planned time, independently of earlier ones, to one member
+ * after another until one responds. Responses are checked immediately against the store's revisions: a linearizable
+ * read must return at least the newest revision that any client knew before the read began, and each revision must have
+ * the text that was written with it.
  */
 import type { Load, World, Ending } from '#src/lab/experiment.ts';
 import { requestsOf, type Request } from '#src/lab/chance.ts';
@@ -11,10 +12,10 @@ import { readText, textOf } from '../consensus/clients.ts';
 import type { GroupProcess } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
 
-/** A gap without answers counts when it is longer than this, plus this many one-way delays and syncs. */
+/** A gap without responses is recorded if it is longer than `LONG_MS` plus `LONG_TRIPS` one-way delays and syncs. */
 const LONG_MS = 50;
 const LONG_TRIPS = 10;
-/** A client gives up after this. */
+/** The time after which a client gives up on a request. */
 const giveUpMs = 10_000;
 const retryMs = 20;
 const noticeMs = 25;
@@ -25,9 +26,11 @@ export class LabLoad {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
   readonly counts = { writes: 0, reads: 0, staleReads: 0, refusedReads: 0, refusedWrites: 0, unknownWrites: 0 };
-  /** The times in which clients wrote and got no answer, under any leader: by them protocols can be compared. */
+  /**
+   * The durations for which writes went unanswered, under any leader. They allow different protocols to be compared.
+   */
   readonly unansweredMs: number[] = [];
-  /** When the first write began after the last acknowledgement. */
+  /** The start time of the first write since the last acknowledgement. */
   #waitingSinceMs: number | undefined;
   readonly #longMs: number;
   #endMs = Infinity;
@@ -37,7 +40,7 @@ export class LabLoad {
   readonly #newest = new Map<string, number>();
   /** The written texts, by revision. */
   readonly #written = new Map<number, string>();
-  /** Requests without an answer, with the asked process. */
+  /** The unanswered requests, each with the process to which it was sent. */
   readonly #open = new Map<number, { asked: Asked | undefined; lost: () => void }>();
   #asked = 0;
 
@@ -47,7 +50,7 @@ export class LabLoad {
     this.#longMs = LONG_MS + LONG_TRIPS * (network.delayMs + network.jitterMs + disk.syncMs);
   }
 
-  /** A write was acknowledged, or the time is over. */
+  /** Ends the current gap. Called when a write is acknowledged or the measured period ends. */
   #answered(): void {
     const nowMs = Math.min(this.#group.world.nowMs(), this.#endMs);
     const waitedMs = nowMs - (this.#waitingSinceMs ?? nowMs);
@@ -143,7 +146,7 @@ export class LabLoad {
       });
   }
 
-  /** Asks one member after the other until one answers or the client gives up. */
+  /** Tries one member after another until one responds or the client gives up. */
   #ask<T>(
     first: number,
     {
@@ -196,7 +199,7 @@ export class LabLoad {
   }
 }
 
-/** Faults that say that nothing was proposed. */
+/** The fault codes that guarantee that nothing was proposed. */
 const REFUSALS = ['REPLICA_NO_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_NOT_READY', 'REPLICA_VERSION'];
 
 /** The settings of a replica, of whole nodes or of a federation (`tier`) that an experiment can change; in ms unless the name says otherwise. */
@@ -218,13 +221,13 @@ export const LAB_SETTINGS = {
   replicaDivisionPreference: { choices: ['Weighted', 'Aggregated'], tier: 'federation' },
 } as const;
 
-/** Only the first violations are shown. */
+/** The maximum number of violations to show. */
 const WHY_MAX = 3;
 
 /** Has the form of `Violation` in src/lab/sim/history.ts. */
 type Found = readonly { kind: string; message: string }[];
 
-/** Undefined when there are no violations. */
+/** Returns how a run with these violations ended; undefined if there are none. */
 export function endingFor(violations: Found): Ending | undefined {
   const [first] = violations;
   if (first === undefined) return undefined;
@@ -233,7 +236,7 @@ export function endingFor(violations: Found): Ending | undefined {
   return first.kind === 'liveness' ? 'stuck' : 'unsafe';
 }
 
-/** Decides how a run ended from its violations. Pure. */
+/** Formats the violations as the reasons for a run's ending. Pure. */
 export function whyOf(violations: Found): string[] {
   const broken = violations.filter(({ kind }) => kind === 'rule');
   if (broken.length > 0) return broken.slice(0, WHY_MAX).map(({ message }) => message);

@@ -1,6 +1,6 @@
 /**
- * An experiment's run with whole nodes: a Deployment, nodes that fail, and how long its Pods are missing. Everything that the
- * tier of nodes checks after every event is checked here, too.
+ * Runs an experiment with complete nodes: it creates a Deployment, fails nodes, and measures how long Pods are missing.
+ * All per-event checks of the nodes tier run here too.
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
 import { machinesFrom } from '#actors/lifecycles.ts';
@@ -31,7 +31,7 @@ const retryMs = 200;
 const readyMs = 120_000;
 const policyFile = 'policy.ts';
 const whyMax = 3;
-/** The time after the end within which all nodes must have the same state. */
+/** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
 /** The faults that the tier of nodes can cause. */
 export const NODE_FAULTS: readonly FaultKind[] = [
@@ -53,7 +53,9 @@ export async function playWithNodes(
   lifecycle?: unknown,
 ): Promise<Outcome> {
   const { world, variant, seed } = run;
-  /** Failures of the variant's modules. After one something else would be measured, so the run does not count. */
+  /**
+   * Failures of the variant's modules. After such a failure the run would measure something else, so it does not count.
+   */
   const moduleFaults = new Set<string>();
   const onFault = (why: string): void => void moduleFaults.add(why);
   const own = ownCode(seed, () => cluster.world.nowMs());
@@ -157,7 +159,7 @@ export function endingOf(violations: readonly Violation[], moduleFaults: readonl
   return first === undefined ? ['measured', []] : ['stuck', why];
 }
 
-/** Clients use the world's time, and there is one client for each node. */
+/** Creates the load generator's host, which uses the world's time and one client per node. */
 function hostOf(cluster: SimCluster): ApiHost {
   const { nodes, world } = cluster;
   const clients: ApiClient[] = [];
@@ -175,8 +177,8 @@ function hostOf(cluster: SimCluster): ApiHost {
 }
 
 /**
- * Checks the answers that clients got against the final state, as soon as every client has its answer and all nodes have the same
- * state.
+ * Checks the clients' responses against the final state, once every request has been answered and all nodes have the
+ * same state.
  */
 async function judge(cluster: SimCluster, load: ApiLoad): Promise<void> {
   const isMended = (): boolean =>
@@ -241,7 +243,10 @@ async function create(cluster: SimCluster, client: ApiClient, path: string, body
   await cluster.until(() => isThere, readyMs);
 }
 
-/** Returns what ends the fault. `missed`: there was no victim; `idle`: no victim was running. */
+/**
+ * Begins a fault and returns a function that ends it. `missed` counts faults without a victim, and `idle` those with no
+ * running victim.
+ */
 function begin(
   cluster: SimCluster,
   { kind, victims, amount }: PlannedFault,

@@ -1,11 +1,14 @@
 /**
- * Runs users' rules and policies so that a seed always gives the same result: meanwhile Math.random depends on the seed, and Date
- * on the world's time.
+ * Runs user-defined rules and policies deterministically: while they run, Math.random follows the seed and Date follows
+ * the world's time.
  */
 import { simEpochMs } from '../clock.ts';
 import { createPrng } from '../random.ts';
 
-/** Runs a synchronous function. It must not wait, because other code shares the process. */
+/**
+ * Runs a function with the seeded Math.random and Date. The function must be synchronous, because other code shares the
+ * process.
+ */
 export type OwnCode = <T>(act: () => T) => T;
 
 export function ownCode(seed: number, nowMs: () => number): OwnCode {
@@ -26,7 +29,7 @@ export function ownCode(seed: number, nowMs: () => number): OwnCode {
   };
 }
 
-/** Wraps functions so that each of them runs in this way. */
+/** Wraps each function of an object so that it runs with the seeded Math.random and Date. */
 export function ownFunctions<Functions extends object>(functions: Functions, own: OwnCode): Functions {
   const wrapped = Object.entries(functions).map(([name, act]) => [
     name,
@@ -35,7 +38,7 @@ export function ownFunctions<Functions extends object>(functions: Functions, own
   return Object.fromEntries(wrapped) as Functions;
 }
 
-/** Like Date, except for the present time. */
+/** Returns a Date constructor whose current time is the world's time. */
 function worldDate(wallMs: () => number): DateConstructor {
   return new Proxy(Date, {
     construct: (target, given: [], self) =>

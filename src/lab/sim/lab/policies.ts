@@ -1,4 +1,7 @@
-/** Runs scheduling policies of loaded modules without files and threads, so that answers repeat with the seed. */
+/**
+ * Runs the scheduling policies of loaded modules without files or threads, so that a seed always gives the same
+ * decisions.
+ */
 import type { Policies } from '#src/base/ports/policies.ts';
 
 interface SimPolicies extends Policies {
@@ -6,7 +9,7 @@ interface SimPolicies extends Policies {
   put(file: string, policy: unknown, options?: { hangs?: boolean }): void;
 }
 
-/** `run` calls the code of the policies. */
+/** Creates the simulated policy host. `run` wraps every call to a policy's code. */
 export function createSimPolicies(run: <T>(act: () => T) => T = (act) => act()): SimPolicies {
   const files = new Map<string, { policy: unknown; hangs: boolean; version: number }>();
   const read = (file: string) => {

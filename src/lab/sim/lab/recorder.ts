@@ -73,7 +73,7 @@ export class Recorder {
       const told = JSON.stringify(state) ?? '';
       if (this.#states.get(id) === told) continue;
       this.#states.set(id, told);
-      // States before the window are kept, too, because they are the members' states at its beginning.
+      // States before the window are recorded too, because they give the members' states at the start of the window.
       this.#add({ type: 'state', atMs: this.#nowMs(), member: id, state }, true);
     }
   }
@@ -100,7 +100,7 @@ export class Recorder {
   }
 }
 
-/** A message of a protocol of one's own: its type, and whatever is short. */
+/** Formats a message of a custom protocol: its type and any short fields. */
 function tellAny(message: unknown): string {
   const fields = Object.entries(Object(message) as Record<string, unknown>);
   const told = fields.map(([name, value]) => {

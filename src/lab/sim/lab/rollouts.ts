@@ -12,13 +12,13 @@ export class Rollouts {
   readonly #cluster: SimCluster;
   readonly #path: string;
 
-  /** `path` is the Deployment's. */
+  /** `path` is the API path of the Deployment. */
   constructor(cluster: SimCluster, path: string) {
     this.#cluster = cluster;
     this.#path = path;
   }
 
-  /** The cluster must be up. Each rollout begins when the one before has finished. */
+  /** Performs `count` rollouts, each after the previous one has finished. The cluster must be up. */
   async play(count: number): Promise<void> {
     const { world } = this.#cluster;
     const client = new ApiClient(this.#cluster, 'rollouts');
@@ -32,7 +32,7 @@ export class Rollouts {
     }
   }
 
-  /** As `kubectl rollout status` decides it. */
+  /** Returns true if the rollout is complete, by the same rule as `kubectl rollout status`. */
   async #isFinished(client: ApiClient, rollout: number): Promise<boolean> {
     const answer = await client.send('GET', this.#path);
     if (answer.status !== 200) return false;

@@ -1,7 +1,7 @@
 /**
- * An experiment's run in the consensus tier: the real replicas of one group in a world that depends on the seed alone. All checks
- * of the simulator run after every event.
- * Read next: load.ts, faults.ts; src/lab/chance.ts (the world).
+ * Runs an experiment in the consensus tier: the real replicas of one group, under conditions that depend only on the
+ * seed. All checks of the simulator run after every event.
+ * Read next: load.ts, faults.ts; src/lab/chance.ts (the conditions).
  */
 import { faultsOf, noise, requestsOf, type PlannedFault } from '#src/lab/chance.ts';
 import type { Ending, Outcome, Run, World } from '#src/lab/experiment.ts';
@@ -22,9 +22,9 @@ import { LabLoad, endingFor, whyOf } from './load.ts';
 import { ownCode, ownFunctions } from './own-code.ts';
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 
-/** The time after the end for requests that still wait for an answer. */
+/** The time that pending requests get to complete after the measured period. */
 const settleMs = 15_000;
-/** A run that does more than this is stuck in a loop of messages. */
+/** The event limit of a run. A run that exceeds it is stuck in a message loop. */
 const stepsMax = 20_000_000;
 
 export interface LabHost extends SimHost {
@@ -103,7 +103,7 @@ function resultsOf(played: {
   world: World;
   load: LabLoad;
   faults: LabFaults;
-  /** During the measured time. */
+  /** The counts during the measured period. */
   counted: { elections: number; messages: number; bytes: number };
   gaps: [number, number][];
 }): Pick<Outcome, 'ending' | 'why' | 'values' | 'gaps' | 'samples'> {
@@ -165,7 +165,7 @@ class Traffic {
     this.messages += 1;
     this.bytes += MESSAGE_BYTES;
     const told = message as Message;
-    // Commands of a protocol of one's own may be anywhere: they are not counted.
+    // The commands of a custom protocol may be anywhere in a message, so their bytes are not counted.
     if (told.type === 'append') for (const { data } of told.entries) this.bytes += (data?.length ?? 0) + ENTRY_BYTES;
   }
 }
@@ -191,7 +191,7 @@ function replicaOf(settings: Run['variant']['settings']): Partial<ReplicaSetting
   return { electionMs, heartbeatMs, tickMs: Math.min(10, heartbeatMs / 5), ...given };
 }
 
-/** The times of Kontiki's Raft when it is played alone. */
+/** Returns the timing settings for running Kontiki's Raft core on its own. */
 export function paceOf(settings: Run['variant']['settings']): Pace {
   const { tickMs = 10, electionMs = 250, heartbeatMs = 50 } = replicaOf(settings);
   return { tickMs, electionMs, heartbeatMs };
@@ -217,8 +217,8 @@ function knobsOf({ world, variant }: Run): Knobs {
 }
 
 /**
- * Records the times without a leader. Only a running leader of the newest term counts that reaches a quorum in both directions:
- * an isolated leader may not know yet that it has lost its followers.
+ * Records the periods without a leader. A leader counts only if it is running, has the newest term and reaches a quorum
+ * in both directions, because an isolated leader may not yet know that it has lost its followers.
  */
 class LeaderGaps {
   readonly #group: SimGroup;
@@ -226,7 +226,7 @@ class LeaderGaps {
   #emptySinceMs = 0;
   /** Times from the loss of a leader, or from the beginning, to the next leader. */
   readonly gaps: { fromMs: number; toMs: number }[] = [];
-  /** The leaders, and since when each led. */
+  /** The leaders, each with the time at which it became leader. */
   readonly leaders: [NodeId, number][] = [];
   /** The highest term of any member. Each election begins a new term. */
   termMax = 0;

@@ -9,7 +9,7 @@ export interface PodHosts {
   readonly nodes: readonly SimNode[];
   /** Checks that run after every event. */
   readonly checks: { push(check: () => void): unknown };
-  /** Nobody reaches this node now. */
+  /** Returns true if no other node can reach this node. */
   isCutOff(node: SimNode): boolean;
 }
 
@@ -25,10 +25,10 @@ export const hostsIn = ({ world, nodes, checks, network }: SimCluster): PodHosts
 export class RunningPods {
   readonly #hosts: PodHosts;
   readonly #wanted: number;
-  /** How long Pods were missing, each time until all ran again. */
+  /** The duration of each episode in which Pods were missing. */
   readonly replacedMs: number[] = [];
   readonly gaps: [number, number][] = [];
-  /** The number of missing Pods, summed over all such times. */
+  /** The number of missing Pods, summed over all episodes. */
   lost = 0;
   /** The largest number of Pods that were missing at one time. */
   most = 0;

@@ -1,6 +1,6 @@
 /**
- * An experiment's run with a federation: a Deployment that runs in several sites, sites that fail, and how long replicas are missing. The
- * rules of the simulator for federations are checked here, too.
+ * Runs an experiment with a federation: it spreads a Deployment over several sites, fails sites, and measures how long
+ * replicas are missing. The simulator's federation invariants are checked here too.
  * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -32,7 +32,7 @@ export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome>
     seed,
     sites: world.sites ?? [],
     ...host,
-    // A lost packet is sent again after a while: over a connection it is only late.
+    // A lost packet is retransmitted after a while, so on a connection loss appears only as delay.
     quality: { minMs, jitterMs, slowChance: loss, slowMs: 200 },
     times: typeof clusterGraceMs === 'number' ? { clusterGraceMs } : {},
   });
@@ -108,7 +108,7 @@ const hostsIn = (sites: Sites, isolated: ReadonlySet<Site>): PodHosts => {
 const hitBy = ({ all }: Sites, { victims }: PlannedFault): readonly Site[] =>
   victims.includes('all') ? all : all.filter(({ name }) => victims.includes(name));
 
-/** Its victims are down already. */
+/** Returns true if the fault would have no effect, because its victims are already down. */
 const isIdle = (sites: Sites, fault: PlannedFault): boolean =>
   (fault.kind === 'power' || fault.kind === 'kill') &&
   hitBy(sites, fault).every(({ cluster }) => cluster.nodes.every(({ process }) => process === undefined));

@@ -1,12 +1,20 @@
-/** Checks a saved case before it is played. A world ignores a step that it does not know, so a damaged case would seem to pass. */
+/**
+ * Validates a saved case before it is replayed. A world ignores steps that it does not know, so a damaged case would
+ * appear to pass.
+ */
 import { isRecord } from '#src/base/is-record.ts';
 import { isCount, isFlag, requireFields, wrongField, type Check } from '#src/base/shape.ts';
 
-/** Checks a value at a place such as `steps[2].on`. @throws Error that names the place, the value and what is right. */
+/**
+ * Validates a value at a path such as `steps[2].on`. @throws Error that names the path, the value and what was
+ * expected.
+ */
 export type Rule = (value: unknown, place: string) => void;
 export type Rules = Readonly<Record<string, Rule>>;
 
-/** The rules for the cases of one world. Those of a step may depend on the setup, which is checked first. */
+/**
+ * The validators for the cases of one world. The validator of a step may depend on the setup, which is validated first.
+ */
 export interface CaseRules {
   setup: Rule;
   step(setup: never): Rule;
@@ -61,7 +69,7 @@ export const mapOf =
     for (const [name, one] of Object.entries(value as object)) item(one, `${place}.${name}`);
   };
 
-/** A mapping with these fields and no others. */
+/** Returns a validator for a mapping with these fields and no others. */
 export function fields(rules: Rules): Rule {
   const known = Object.fromEntries(Object.keys(rules).map((name) => [name, [() => true, ''] as const]));
   return (value, place) => {
@@ -71,7 +79,7 @@ export function fields(rules: Rules): Rule {
   };
 }
 
-/** A mapping whose field `tag` says which other fields it has. */
+/** Returns a validator for a mapping whose field `tag` determines its other fields. */
 export const tagged =
   (tag: string, kinds: Readonly<Record<string, Rules>>): Rule =>
   (value, place) => {
@@ -81,6 +89,6 @@ export const tagged =
     fields({ [tag]: text, ...kinds[kind] })(value, place);
   };
 
-/** The same value under each of these names. */
+/** Builds a record that has the same value under each of the given names. */
 export const each = <Name extends string, T>(names: readonly Name[], value: T): Record<Name, T> =>
   Object.fromEntries(names.map((name) => [name, value])) as Record<Name, T>;

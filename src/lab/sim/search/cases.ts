@@ -13,10 +13,10 @@ import { NAMES, type FederationSetup, type FederationStep } from './federation/w
 import type { ReplicasStep } from './replicas.ts';
 import type { VolumeStep } from './volume.ts';
 
-/** The compiler demands a line for each kind of step. */
+/** Builds the validator for steps. The type forces an entry for every kind of step. */
 const steps = <Step extends { do: string }>(kinds: Record<Step['do'], Rules>): Rule => tagged('do', kinds);
 
-/** The names of entries have one digit for each member. */
+/** At most nine members, because entry names use one digit per member. */
 const MEMBERS_MAX = 9;
 const READS_MAX = 1000;
 const MESSAGES = [
@@ -40,7 +40,8 @@ export const CORE_CASES: CaseRules = {
   },
   step(setup: CoreSetup) {
     const on = oneOf(idsOf(setup));
-    // A step may name a member that the setup lacks, except as the one that acts. Such a change is not possible when it is played.
+    // A step may name a member that is not in the setup, except as the acting member. Such a change is skipped on
+    // replay.
     const change = tagged('type', {
       ...each(['addLearner', 'setAddress'], { id: member, address: text }),
       ...each(['promote', 'demote', 'remove'], { id: member }),

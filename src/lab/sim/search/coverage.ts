@@ -1,11 +1,11 @@
 /** Counts what a search has covered in one world. */
 import { hash } from '../random.ts';
 
-/** Different situations are counted up to this number. */
+/** The maximum number of distinct situations that are counted. */
 export const SITUATIONS_MAX = 4_000_000;
 
 export class Coverage {
-  /** States that were reached and checked. Those that were only replayed do not count. */
+  /** The number of states that were reached and checked, excluding those that were only replayed. */
   states = 0;
   setups = 0;
   readonly #known: readonly string[];

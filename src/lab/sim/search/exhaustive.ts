@@ -1,9 +1,12 @@
-/** Visits every state of a small setup. Of states that differ only in their options, those with the most represent the others. */
+/**
+ * Visits every state of a small setup. Among states that differ only in their `options` (the steps available), those
+ * with the most options subsume the others.
+ */
 import type { Coverage } from './coverage.ts';
 import { extended, stepsOf, type Path } from './path.ts';
 import type { Branching, Broken } from './world.ts';
 
-/** More states than this do not fit into memory. The search then says that it is not complete. */
+/** The most states that fit into memory. Beyond this, the search reports that it is incomplete. */
 const STATES_MAX = 3_000_000;
 const STATES_PER_LOOK = 256;
 
@@ -14,7 +17,7 @@ interface Reached<Step> {
 
 interface Kept<Step> {
   readonly options: bigint;
-  /** Undefined once it is expanded, or another state represents it. */
+  /** The state that is waiting to be expanded; undefined once it has been expanded or subsumed by another state. */
   open: Reached<Step> | undefined;
 }
 
@@ -62,7 +65,10 @@ export function visitAll<Step>(
   return { isComplete: true };
 }
 
-/** A step that only adds options takes no future away. All such steps are taken at once, and the others from there. */
+/**
+ * Returns a state's successors. A step that only adds options rules out no future behaviour, so all such steps are
+ * taken at once, and the other steps branch from the result.
+ */
 function successors<Step>(from: Reached<Step>): Reached<Step>[] {
   let { state, path } = from;
   const branches: Reached<Step>[] = [];

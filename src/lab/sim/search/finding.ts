@@ -1,4 +1,4 @@
-/** Plays a case again, shrinks a finding, and describes it step by step. */
+/** Replays a case, shrinks a finding, and describes it step by step. */
 import { smallest } from '../engine.ts';
 import type { Broken, Case, Finding, World } from './world.ts';
 
@@ -6,7 +6,7 @@ export interface Replayed<Step> {
   /** The steps that were possible, up to the one that broke a guarantee. */
   steps: Step[];
   broken: Broken | undefined;
-  /** One line for each step up to there, if a story was asked for. */
+  /** One line of description for each of those steps, if descriptions were requested. */
   story: string[];
   /** The number of steps that were not possible. */
   skipped: number;
@@ -36,7 +36,10 @@ export async function replay<Setup, Step>(
   }
 }
 
-/** The smallest case that breaks the same rule, as far as the time allows. Undefined when the finding does not replay. */
+/**
+ * Shrinks a finding to the smallest case that breaks the same rule, as far as time allows. Returns undefined if the
+ * finding cannot be reproduced.
+ */
 export function shrunk<Setup, Step>(
   world: World<Setup, Step>,
   found: Finding<Setup, Step>,

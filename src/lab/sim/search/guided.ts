@@ -1,19 +1,20 @@
 /**
- * The guided search in one setup. It keeps a few ways to each situation that it has met, returns to a situation that it has rarely tried,
- * and walks on from there at random (Ecoffet et al., "First return, then explore", 2021). A fault that needs five unlikely things in a row
- * then costs about their sum, where a random run pays their product.
+ * The guided search within one setup. It stores a few paths to each situation that it has seen, returns to a situation
+ * that it has rarely tried, and continues from there with a random walk (Ecoffet et al., "First return, then explore",
+ * 2021). A bug that needs five unlikely events in a row then costs about the sum of their costs, whereas a random run
+ * pays the product.
  */
 import type { Prng } from '../random.ts';
 import type { Coverage } from './coverage.ts';
 import { extended, lengthOf, stepsOf, type Path } from './path.ts';
 import type { Finding, Situation, World } from './world.ts';
 
-/** The number of ways that are kept to one situation. They differ in what its sketch leaves out. */
+/** The number of paths stored for one situation. They differ in details that the situation's summary omits. */
 const PATHS_MAX = 4;
-/** The next situation is the best of this many that are drawn. */
+/** The tournament size: the next situation is the best of this many random picks. */
 const TOURNAMENT = 30;
 
-/** Reading the processor time costs as much as some steps of a quick world. */
+/** How often the processor time is checked per setup. Reading it costs as much as several steps of a fast world. */
 const LOOKS_PER_SETUP = 100;
 
 interface Cell<Step> {
@@ -28,7 +29,10 @@ export interface Guidance {
   isOver: () => boolean;
 }
 
-/** Returns the first finding, not shrunk; undefined when the steps for this setup are used up, or the time. */
+/**
+ * Searches one setup. Returns the first finding, not yet shrunk, or undefined when the setup's step budget or the time
+ * runs out.
+ */
 export async function searchSetup<Setup, Step>(
   world: World<Setup, Step>,
   setup: Setup,
@@ -74,7 +78,10 @@ export async function searchSetup<Setup, Step>(
 class Archive<Step> {
   readonly #prng: Prng;
   readonly #coverage: Coverage;
-  /** Cells of about the same worth are drawn as one, or the few that are near to harm would be lost among thousands. */
+  /**
+   * The cells, grouped by score. A group is drawn first, because the few cells close to a violation would otherwise be
+   * lost among thousands.
+   */
   readonly #classes: Cell<Step>[][] = [[{ paths: [undefined], worth: 1, tried: 0 }]];
   readonly #classOfWorth = new Map([[0, this.#classes[0]!]]);
   readonly #byName = new Map<string, Cell<Step>>();
@@ -93,7 +100,7 @@ class Archive<Step> {
       this.#coverage.met(name);
     } else if (cell.paths.length < PATHS_MAX) cell.paths.push(path);
     else {
-      // Short ways are cheaper to replay. A longer one gets in now and then, so that the ways do not become all alike.
+      // Short paths are cheaper to replay. A longer path is accepted occasionally, to keep the paths diverse.
       const at = this.#prng.below(PATHS_MAX);
       if (lengthOf(path) <= lengthOf(cell.paths[at]) || this.#prng.chance(0.05)) cell.paths[at] = path;
     }
@@ -109,10 +116,11 @@ class Archive<Step> {
     return cells;
   }
 
-  /** The way to the situation from which the next walk begins. */
+  /** Returns the path to the situation from which the next walk begins. */
   next(): Path<Step> {
     const pick = <T>(values: readonly T[]): T => values[this.#prng.below(values.length)]!;
-    // Half of the walks go to any class alike: the cells that seem nearest to harm may all be dead ends.
+    // Half of the walks choose a group uniformly, because the cells that seem closest to a violation may all be dead
+    // ends.
     const classes = this.#prng.chance(0.5) ? [pick(this.#classes)] : this.#classes;
     const draw = (): Cell<Step> => pick(pick(classes));
     let best = draw();

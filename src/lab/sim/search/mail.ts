@@ -1,4 +1,7 @@
-/** The messages of a world in which the search decides which arrives next. Each may arrive late, twice, out of order, or never. */
+/**
+ * The in-flight messages of a world in which the search decides which message arrives next. Each may arrive late,
+ * twice, out of order, or never.
+ */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
 
@@ -11,7 +14,10 @@ export interface Letter<Message = unknown> {
   readonly message: Message;
 }
 
-/** The step by which a message arrives. It names the message by its content, so that it keeps its meaning when other steps are left out. */
+/**
+ * The step that delivers a message. It identifies the message by content, so that it keeps its meaning when other steps
+ * are removed.
+ */
 export interface Delivery {
   do: 'deliver';
   on: NodeId;
@@ -20,7 +26,7 @@ export interface Delivery {
   id: number;
 }
 
-/** Beyond this number the oldest messages are lost. */
+/** The maximum number of messages in flight. Beyond it, the oldest are lost. */
 const LETTERS_MAX = 96;
 
 export const deliveryOf = ({ from, to, type, id }: Letter): Delivery => ({ do: 'deliver', on: to, from, type, id });
@@ -38,7 +44,10 @@ export class Mail<Message> {
     if (this.pending.push(letter) > LETTERS_MAX) this.pending.shift();
   }
 
-  /** The message that the step names. If steps were left out and it is gone, the newest of its type on that link. */
+  /**
+   * Takes the message that the step names. If it no longer exists because steps were removed, takes the newest message
+   * of that type on that link.
+   */
   take({ on, from, type, id }: Delivery): Letter<Message> | undefined {
     const isAlike = (letter: Letter): boolean => letter.to === on && letter.from === from && letter.type === type;
     const isSame = (letter: Letter): boolean => letter.id === id && isAlike(letter);
@@ -52,7 +61,7 @@ export class Mail<Message> {
     return letter;
   }
 
-  /** Draws a message that the weather lets through. */
+  /** Draws a message that the current network conditions let through. */
   draw(weather: Weather, prng: Prng): Delivery | undefined {
     const isAgain = prng.chance(weather.repeats);
     const passing = (isAgain ? this.#arrived : this.pending).filter((letter) => weather.passes(letter));
@@ -67,17 +76,17 @@ export class Mail<Message> {
 export class Weather {
   /** The members that take steps. */
   readonly awake: NodeId[];
-  /** The chance that a message arrives once more. */
+  /** The probability that a message is delivered again. */
   readonly repeats: number;
-  /** The next message is mostly one of this many at one end of the queue. */
+  /** The size of the window at one end of the queue from which the next message is usually drawn. */
   readonly reach: number;
   readonly isNewestFirst: boolean;
-  /** Types of messages that wait, on every link. */
+  /** The message types that are held back on every link. */
   readonly #held: readonly string[];
-  /** By sender: the members that it reaches. */
+  /** The members that each sender can reach, keyed by sender. */
   readonly #links = new Map<NodeId, NodeId[]>();
 
-  /** `holdable`: groups of types of messages, of which one is sometimes held back. */
+  /** `holdable` lists groups of message types, one of which is sometimes held back. */
   constructor(ids: readonly NodeId[], prng: Prng, holdable: readonly (readonly string[])[]) {
     const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
     const majority = (ids.length >> 1) + 1;

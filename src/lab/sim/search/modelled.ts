@@ -1,6 +1,7 @@
 /**
- * Makes a world of one component and a simple model of it. Such a world runs far more operations a second than whole
- * replicas do, and knows the exact answer to each. A setup gets one long walk, with a mix of steps of its own (swarm testing).
+ * Builds a search world from one component and a simple reference model of it. Such a world runs far more operations
+ * per second than complete replicas do, and knows the exact expected result of each. Each setup gets one long walk with
+ * its own mix of steps (swarm testing).
  * Read next: store/world.ts, log/world.ts, wire/world.ts.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -9,7 +10,10 @@ import { createPrng, type Prng } from '../random.ts';
 import { amount, count, each, fields, mapOf, tagged, type CaseRules, type Rules } from './case-fields.ts';
 import type { Broken, Run, World } from './world.ts';
 
-/** The details of a step follow from its seed and from the state, so every step stays possible when earlier ones are left out. */
+/**
+ * A step of a model-based world. Its details are derived from its seed and the current state, so it stays possible when
+ * earlier steps are removed.
+ */
 export interface ModelledStep<Kind extends string> {
   do: Kind | 'heal';
   seed: number;
@@ -22,7 +26,10 @@ export type ModelledSetup<Sizes> = Sizes & {
 };
 
 export interface Subject<Kind extends string> {
-  /** Returns what happened, in words. `heal` ends all faults and checks everything. Throws when a guarantee is broken. */
+  /**
+   * Performs a step and returns a description of what happened. `heal` ends all faults and checks everything. Throws if
+   * a guarantee is broken.
+   */
   perform(kind: Kind | 'heal', prng: Prng): Promise<string>;
   close?(): void;
 }
@@ -53,7 +60,7 @@ export function demand(holds: boolean, rule: string, message: string | (() => st
 
 const SHOWN_CHARS = 300;
 
-/** Compares as JSON, so the order of fields counts. */
+/** Throws unless `found` equals `wanted`. They are compared as JSON, so the order of fields matters. */
 export function demandEqual(rule: string, what: string, { found, wanted }: { found: unknown; wanted: unknown }): void {
   const is = JSON.stringify(found) ?? 'nothing';
   const should = JSON.stringify(wanted) ?? 'nothing';
@@ -80,7 +87,7 @@ export function modelledWorld<Kind extends string, Sizes>(
   };
 }
 
-/** The fields of a saved case of such a world. */
+/** Returns the schema for saved cases of a model-based world. */
 export const modelledCases = (weights: object, sizes: Rules): CaseRules => ({
   setup: fields({ seed: count, weights: mapOf(amount), ...sizes }),
   step: () => tagged('do', each([...Object.keys(weights), 'heal'], { seed: count })),

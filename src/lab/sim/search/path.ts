@@ -1,4 +1,4 @@
-/** A list of steps that shares its beginning with the lists that branch off from it. */
+/** A linked list of steps, which shares its prefix with the lists that branch off from it. */
 export type Path<Step> = { readonly step: Step; readonly before: Path<Step>; readonly length: number } | undefined;
 
 export const extended = <Step>(before: Path<Step>, step: Step): Path<Step> => ({

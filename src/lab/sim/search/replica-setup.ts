@@ -7,19 +7,25 @@ import type { Prng } from '../random.ts';
 export interface ReplicasSetup {
   seed: number;
   knobs: Knobs;
-  /** The members have the rule `completes`. */
+  /** True if the members use the rule `completes`. */
   completes: boolean;
-  /** Only one walk is taken, for this virtual time. Undefined: many short walks, guided by the situations. */
+  /** If set, a single walk of this virtual duration is taken. Otherwise the search takes many short, guided walks. */
   walkMs?: number;
-  /** The faults of that walk come when a leader has just been elected. */
+  /** If true, the faults of the single walk are injected just after a leader has been elected. */
   atElections?: boolean;
-  /** The number of drills after the faults of that walk have ended. */
+  /** The number of drills to run after the faults of the single walk have ended. */
   drills?: number;
-  /** The members get the rules of this release as if an experiment gave them, so their answers are checked. */
+  /**
+   * If true, the members get this release's rules as if an experiment had supplied them, so that the rules' results are
+   * validated.
+   */
   checksRules?: boolean;
 }
 
-/** The faults of a disk that rots. The weights of the other broken parts are above those of the common faults. */
+/**
+ * The disk corruption faults. The faults of other broken components are recognized by weights above
+ * `COMMON_WEIGHT_MAX`.
+ */
 const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies FaultKind[];
 const COMMON_WEIGHT_MAX = 4;
 /** Faults by which a member falls behind, or a leader is replaced. */
@@ -37,9 +43,12 @@ const NO_CLIENTS = { registers: 0, lists: 0, bank: 0, watchers: 0, locks: 0, pad
 
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
-/** A guided setup costs as much as several of the others. */
+/**
+ * The themes of long setups, repeated by weight. `guided` appears once, because it costs as much as several of the
+ * others.
+ */
 const THEMES = [broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, changing, failingDisks, guided];
-/** Their setups are short, so they get most of the draws and about a third of the time. */
+/** The themes of short setups, which get most of the draws and about a third of the time. */
 const SHORT_THEMES = [drilled, drilled, drilled, drilled, drilled, breakingLinks];
 
 export function drawSetup(prng: Prng): ReplicasSetup {
@@ -71,7 +80,7 @@ function drawWorkload(prng: Prng): Partial<Knobs['clients']> {
   };
 }
 
-/** Hardly any fault or client, and then every drill. */
+/** A setup with hardly any faults or clients, followed by every drill. */
 function drilled(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
   const early = { ...knobs, ...(prng.chance(0.5) && earlySnapshots(knobs, prng)) };
@@ -92,7 +101,7 @@ function drilled(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** Links break under forwarded writes and reads, so that their outcome is unknown. */
+/** A setup in which links break during forwarded writes and reads, so that their outcome is unknown. */
 function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'calm', nodes: 3 });
   return {
@@ -109,11 +118,17 @@ function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** The world `core` cannot search the elections of a core of one's own, and its members never change. */
+/**
+ * Draws a setup for a custom protocol core. It favours elections, which the `core` world cannot search for such a core,
+ * and has no membership changes.
+ */
 export const drawSetupForCore = (prng: Prng): ReplicasSetup =>
   pick([broad, narrow, narrow, lagging, electing, electing, electing, guided], prng)(prng.uint32(), prng);
 
-/** Members restart and links fail, when the votes are given and the new leader has not yet been heard. */
+/**
+ * A setup in which members restart and links fail after the votes are cast but before the new leader's first message
+ * arrives.
+ */
 function electing(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
   return {
@@ -129,15 +144,15 @@ function electing(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** The conditions of a random run. They find what needs rare settings or long histories. */
+/** A setup with the conditions of a random run, which finds bugs that need rare settings or long histories. */
 function broad(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const, prng) });
   return { seed, knobs, completes: prng.chance(0.2), walkMs: 6000 };
 }
 
 /**
- * A few kinds of faults and one kind of slow clients, for a long time. Each fault comes often, meets the others in many ways, and can
- * outlast a timeout before another one ends its victim (Groce et al., "Swarm testing", 2012).
+ * A long setup with a few kinds of fault and one kind of slow client. Each fault occurs often, combines with the others
+ * in many ways, and can outlast a timeout before another fault kills its victim (Groce et al., "Swarm testing", 2012).
  */
 function narrow(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3], prng) });
@@ -160,7 +175,7 @@ function narrow(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** Members miss entries and need snapshots, while leaders come and go. */
+/** A setup in which members miss entries and need snapshots, while leadership changes. */
 function lagging(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
   return {
@@ -178,7 +193,7 @@ function lagging(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** Members are changed, while leaders come and go. */
+/** A setup in which the membership changes while leadership changes. */
 function changing(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 4, 5], prng) });
   const changes = CHANGES.filter(() => prng.chance(0.6)).map((kind) => [kind, 1] as const);
@@ -197,7 +212,7 @@ function changing(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** Disks hang, fail or fill up, for longer than the timeouts that react to it. */
+/** A setup in which disks hang, fail or fill up for longer than the timeouts that detect this. */
 function failingDisks(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([3, 3, 5], prng) });
   const faults = Array.from({ length: 3 }, () => [pick(OF_DISKS, prng), 2] as const);
@@ -221,7 +236,7 @@ const absences = (count: number, prng: Prng): Knobs['weights'] =>
 
 function guided(seed: number, prng: Prng): ReplicasSetup {
   const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
-  // Of the common faults only a few are kept, so that they meet each other.
+  // Only a few of the common faults are enabled, so that they overlap often.
   const weights = Object.entries(knobs.weights).filter(
     ([kind, weight]) => weight >= COMMON_WEIGHT_MAX || kind === 'kill' || prng.chance(0.4),
   );
@@ -239,7 +254,10 @@ function guided(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-/** Few entries are written, so snapshots have to come early. Members with equal settings would all drop the same entries. */
+/**
+ * Lowers the snapshot thresholds, because few entries are written. Members get different settings, since they would
+ * otherwise all drop the same entries.
+ */
 function earlySnapshots({ replica, voters }: Knobs, prng: Prng): Partial<Knobs> {
   const early = { snapshotEntries: pick([10, 10, 25, 60], prng), trailingEntries: pick([1, 5, 20], prng) };
   const keepers = Array.from({ length: voters }, (_, i) => `n${i + 1}`).filter(() => prng.chance(0.35));

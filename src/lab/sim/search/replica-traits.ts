@@ -1,4 +1,4 @@
-/** Sketches the state of the world `replicas`: a few traits of each node, one bit each. */
+/** Summarizes the state of the `replicas` world as a few traits of each node, one bit per trait. */
 import { isJoint } from '#src/consensus/raft/configuration.ts';
 import type { GroupNode } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
@@ -19,7 +19,7 @@ const TRAITS = {
   'lacks entries that another log still has': 2048,
 } as const;
 
-/** The search prefers situations in which one node has several of these. */
+/** The rare traits. The search prefers situations in which one node has several of them. */
 const RARE = [
   TRAITS['installs a snapshot'],
   TRAITS['is in doubt'],
@@ -29,7 +29,7 @@ const RARE = [
   TRAITS['lacks entries that another log still has'],
 ];
 
-/** A member has these only for a moment. */
+/** The traits that a member has only briefly. */
 const BRIEF =
   TRAITS['installs a snapshot'] |
   TRAITS['is in doubt'] |
@@ -53,7 +53,7 @@ export function leadersOf({ nodes }: SimGroup): number {
 
 export function traitsOf({ nodes, isForeign }: SimGroup): number[] {
   const all: number[] = [];
-  // A core of one's own shows only its role.
+  // A custom protocol core exposes only its role.
   for (const node of nodes.values())
     all.push(ownTraits(node, isForeign) | (isForeign ? 0 : lagOf(node, nodes.values())));
   return all;
@@ -95,7 +95,7 @@ function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
 export function situationOf(group: SimGroup): Situation {
   const all = traitsOf(group);
   const rarest = Math.max(...all.map((traits) => RARE.filter((trait) => traits & trait).length));
-  // Nodes with equal traits count once, or five nodes would have too many situations to try any twice.
+  // Nodes with equal traits count once. Otherwise five nodes would yield too many situations to try any twice.
   return { name: [...new Set(all)].sort((a, b) => a - b).join(), worth: 5 ** rarest };
 }
 

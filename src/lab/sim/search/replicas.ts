@@ -1,7 +1,8 @@
 /**
- * The world `replicas`: whole replicas with log files, store and clients, on the simulated machines of the consensus tier and with its
- * checks. A step is a fault, or time that passes until the situation changes. So faults hit the short moments that a random time seldom
- * does: a snapshot half installed, a batch not yet synced, a member in doubt.
+ * The `replicas` world: complete replicas with log files, store and clients, on the simulated machines of the consensus
+ * tier and with its checks. A step is either a fault or a wait until the situation changes. Faults therefore hit
+ * short-lived moments that a random time seldom hits: a half-installed snapshot, a batch that is not yet synced, a
+ * member in doubt about a lost write.
  */
 import { COMPLETES_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
@@ -24,18 +25,18 @@ import { briefTraitsOf, inWords, leadersOf, situationOf, traitsOf } from './repl
 import type { Broken, Run, Situation, World } from './world.ts';
 
 export type ReplicasStep =
-  /** Time passes until the situation has changed this often, at most `ms`. */
+  /** Waits until the situation has changed `changes` times, for at most `ms`. */
   | { do: 'pass'; changes?: number; ms: number }
-  /** Time passes until a brief trait appears, at most `ms`. */
+  /** Waits until a short-lived trait appears, for at most `ms`. */
   | { do: 'await'; ms: number }
-  /** Time passes until a member begins to lead, at most `ms`. */
+  /** Waits until a member becomes leader, for at most `ms`. */
   | { do: 'await-leader'; ms: number }
   | ({ do: 'fault' } & Omit<FaultRecord, 'atMs'>)
-  /** The faults that have begun end before their time. */
+  /** Ends the active faults early. */
   | { do: 'mend' }
-  /** All faults end, the group has to recover, and the answers that clients got are checked. */
+  /** Ends all faults, waits for the group to recover, and checks the responses that clients got. */
   | { do: 'heal' }
-  /** Only after `heal`: calls that must succeed, or fail in one way. */
+  /** Runs a drill: calls that must succeed or fail in a specific way. Allowed only after `heal`. */
   | { do: 'drill'; name: Drill; seed: number };
 
 export interface ReplicasCode {
@@ -46,16 +47,19 @@ export interface ReplicasCode {
   core?: CoreMaker | undefined;
 }
 
-/** The search does not return to a situation behind this number of events: to replay them would take most of its time. */
+/**
+ * The search does not return to a situation that is more than this many events deep, because replaying them would take
+ * most of its time.
+ */
 const EVENTS_MAX = 12_000;
 const HEAL_CHANCE = 0.25;
 /** A long walk ends after this number of events at the latest. */
 const LONG_EVENTS = 60_000;
-/** The chance that a fault of a long walk follows the one before within a round trip or a write. */
+/** The probability that a fault in a long walk follows the previous one within a round trip or a write. */
 const BURST_CHANCE = 0.3;
 const AWAIT_CHANCE = 0.6;
 const ELECTION_WAIT_MS = 1000;
-/** The beginning of a message says what is broken. Details follow, which differ in a smaller run. */
+/** The length of the message prefix that identifies a violation. The details after it differ in a shrunk run. */
 const SIGNATURE_CHARS = 60;
 
 export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, ReplicasStep> {
@@ -81,12 +85,16 @@ export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, Replicas
 }
 
 function stepOf({ kind, nodes, lastsMs, amount }: FaultRecord, prng: Prng): ReplicasStep {
-  // A bit that is drawn from the whole log seldom lies in the newest batch, where damage is hardest to tell from a torn write.
+  // A bit drawn from the whole log is seldom in the newest batch, where damage is hardest to distinguish from a torn
+  // write.
   const isAtEnd = kind === 'bit-flip' && prng.chance(0.5);
   return { do: 'fault', kind, nodes, lastsMs, amount: isAtEnd ? -1 - prng.below(2 ** (6 + prng.below(6))) : amount };
 }
 
-/** The members that have missed an election come back, its winner goes away, and its voters restart before they have heard of it. */
+/**
+ * Yields the steps after an election: members that missed it return, the winner becomes unreachable, and its voters
+ * restart before they learn that it won.
+ */
 function* afterElection(group: SimGroup, prng: Prng): Generator<ReplicasStep, void, void> {
   const leader = group.leader()?.id;
   const running = [...group.running()].map(({ id }) => id);
@@ -132,7 +140,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     this.#workload = createGroupWorkload(this.#group);
     this.#mark = mark;
     this.#walkMs = walkMs;
-    // Rules of one's own may be slower than the drills allow, and are not wrong for that.
+    // Skip the drills for custom rules, which may be slower than the drills allow without being wrong.
     this.#drills = code.rules === undefined || Object.keys(code.rules).length === 0 ? drills : 0;
     this.#isAtElections = atElections === true;
   }
@@ -202,7 +210,7 @@ class ReplicasRun implements Run<ReplicasStep> {
     return true;
   }
 
-  /** The consequences of an event are settled and checked. */
+  /** Runs `act` as an event of the world, so that its consequences are settled and checked. */
   async #asEvent(act: () => void): Promise<void> {
     let isDone = false;
     this.#group.world.after(0, () => {
@@ -239,7 +247,10 @@ class ReplicasRun implements Run<ReplicasStep> {
     }, ms);
   }
 
-  /** A number that changes with the situation, or with the first use of a marked branch. It is computed after every event. */
+  /**
+   * Returns a number that changes with the situation, or when a marked branch is first taken. It is computed after
+   * every event.
+   */
   #code(): number {
     let code = this.#group.marks.size;
     for (const traits of traitsOf(this.#group)) code = (Math.imul(code, 8191) + traits) | 0;

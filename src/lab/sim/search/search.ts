@@ -15,26 +15,29 @@ export interface SearchOptions {
   seconds: number;
   /** The processor time that this process has used. */
   usedSeconds: () => number;
-  /** The number of setups for each world. A search that ends by it, and not by time, is the same on every machine. */
+  /**
+   * The number of setups per world. A search that ends by this limit, and not by time, gives the same result on every
+   * machine.
+   */
   setups?: number;
-  /** Ends the search before its time. */
+  /** Aborts the search early. */
   signal?: AbortSignal;
-  /** Awaited after each setup, so that the caller can print and take signals. */
+  /** Awaited after each setup, so that the caller can print progress and handle signals. */
   between?: (searched: readonly Searched[]) => Promise<void>;
 }
 
-/** The work in one world. */
+/** The search statistics of one world. */
 export interface Searched {
   readonly world: World;
   readonly coverage: Coverage;
   seconds: number;
-  /** Of an exhaustive search: the setup, and whether all of its states were visited. */
+  /** For an exhaustive search: the setup, and whether all its states were visited. */
   bounds?: { setup: unknown; isComplete: boolean };
 }
 
 export interface Outcome {
   searched: Searched[];
-  /** Not shrunk. */
+  /** The first finding, not yet shrunk. */
   finding: Finding | undefined;
 }
 

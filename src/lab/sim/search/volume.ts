@@ -1,7 +1,8 @@
 /**
- * The world `volume`: the real writer and copies of a replicated volume, with the disks, Pods and checks of the random runs
- * (../volumes/run.ts). A step is a fault, or time that passes until the situation changes. So faults hit a takeover, a copy that is being
- * filled, or a writer that was replaced and does not know it, which a random time seldom does.
+ * The `volume` world: the real writer and copies of a replicated volume, with the disks, Pods and checks of the random
+ * runs (../volumes/run.ts). A step is either a fault or a wait until the situation changes. Faults therefore hit
+ * moments that a random time seldom hits: a takeover, a volume copy that is being filled, or a writer that was replaced
+ * without knowing it.
  */
 import type { VolumeMutation } from '#src/volumes/replication/safeguards.ts';
 import type { FaultRecord } from '../engine.ts';
@@ -15,22 +16,27 @@ export interface VolumeSetup {
   seed: number;
   faults: VolumeFault[];
   cuts: boolean;
-  /** Absent in cases of earlier releases. */
+  /** The write pattern; absent in cases saved by earlier releases. */
   load?: VolumeLoad;
 }
 
 export type VolumeStep =
-  /** Time passes until the situation has changed this often, at most `ms`. */
+  /** Waits until the situation has changed `changes` times, for at most `ms`. */
   | { do: 'pass'; changes: number; ms: number }
   | ({ do: 'fault' } & Pick<FaultRecord<VolumeFault>, 'kind' | 'nodes' | 'lastsMs'>)
-  /** All faults end, all copies have to become whole, and what was flushed has to outlive a power cut. */
+  /** Ends all faults. All volume copies must then get back in sync, and flushed data must survive a power cut. */
   | { do: 'heal' };
 
-/** The search does not return to a situation behind this time: to replay it would take most of its own. */
+/**
+ * The search does not return to a situation later than this virtual time, because replaying it would take most of the
+ * search's time.
+ */
 const MS_MAX = 40_000;
 const HEAL_CHANCE = 0.5;
 const FAULT_KINDS = [2, 3, 4, 6];
-/** Some end before anybody notices, and some last longer than the promises of copies. */
+/**
+ * The fault durations. Some faults end before they are noticed, and some outlast the promises that volume copies give.
+ */
 const LASTS_MS = [20, 300, 2_000, 6_000, 15_000, 30_000];
 
 const TRAITS = {
@@ -67,7 +73,7 @@ export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, Volum
     marks: Object.keys(TRAITS).map(markOf),
     stepsPerSetup: 600,
     drawSetup(prng) {
-      // Only a few kinds, so that they meet each other.
+      // Enable only a few kinds of fault, so that they overlap often.
       const faults = Array.from({ length: pick(prng, FAULT_KINDS) }, () => pick(prng, VOLUME_FAULTS));
       if (prng.chance(0.5))
         faults.push(pick(prng, ['isolated', 'power', 'process', 'failing-sync', 'rolled-back'] as const));
@@ -178,7 +184,7 @@ class VolumeRun implements Run<VolumeStep> {
   }
 }
 
-/** Computed after every event. */
+/** Returns the traits of a node as a bitmask. It is computed after every event. */
 function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster }: SimNode): number {
   let traits = process === undefined ? TRAITS['is down'] : 0;
   const isBehind = record.copies.some(({ node, state }) => node === name && state === 'behind');

@@ -1,7 +1,8 @@
 /**
- * What the search needs of a world. A world runs the real code, one step at a time, and checks it. The search chooses the steps.
- * A run is never copied: the search reaches a situation again by playing the same steps from the beginning. So a setup and a list of steps
- * must always give the same run, and both must be plain JSON, since they are saved as a case.
+ * The interface between the search and a world. A world runs the real code one step at a time and checks it; the search
+ * chooses the steps. A run is never copied: the search returns to a situation by replaying the same steps from the
+ * beginning. So a setup and a list of steps must always give the same run, and both must be plain JSON, because they
+ * are saved as a case.
  * Read next: replicas.ts (a short example over a simulated group), search.ts.
  */
 import type { Prng } from '../random.ts';
@@ -11,34 +12,40 @@ export interface World<Setup = unknown, Step = unknown> {
   readonly name: string;
   /** The rare branches that the code in this world reports. The search lists those that it never reached. */
   readonly marks: readonly string[];
-  /** Its kinds of setups (kinds.ts), as worlds that draw only those. `--world NAME/KIND` searches one. */
+  /**
+   * The world's kinds of setup (kinds.ts), each as a world that draws only that kind. `--world NAME/KIND` searches one
+   * of them.
+   */
   readonly kinds?: Readonly<Record<string, World>>;
   /** The number of steps, replayed ones included, after which the search draws another setup. Aim at a second or two. */
   readonly stepsPerSetup: number;
-  /** The part of `stepsPerSetup` that this setup gets. Default: 1. */
+  /** Returns the fraction of `stepsPerSetup` that this setup gets. The default is 1. */
   effortFor?(setup: Setup): number;
   /** Draws the conditions of some runs: sizes, settings, kinds of faults. */
   drawSetup(prng: Prng): Setup;
-  /** `mark` is to be called for each marked branch that the run takes. */
+  /** Starts a run. The run must call `mark` for each marked branch that it takes. */
   begin(setup: Setup, mark: (name: string) => void): Run<Step> | Promise<Run<Step>>;
-  /** The setup in words, for the head of a story. */
+  /** Describes the setup, for the heading of a case description. */
   describe(setup: Setup): string;
-  /** Explains the short forms in a story. */
+  /** Explains the abbreviations in a case description. */
   readonly legend?: string;
-  /** What a shrunk finding must have in common with the first one, if a rule has several ways to break. Default: the rule. */
+  /**
+   * Returns the signature that a shrunk finding must share with the original, for rules that can break in several ways.
+   * The default is the rule's name.
+   */
   signatureOf?(broken: Broken): string;
   /** Setups that are simpler than this one, to shrink a finding. */
   simpler?(setup: Setup): Setup[];
-  /** Setups whose states can all be visited, from the smallest on. */
+  /** The setups that are small enough for an exhaustive search, smallest first. */
   readonly small?: {
     readonly setups: readonly Setup[];
     begin(setup: Setup, mark: (name: string) => void): Branching<Step>;
   };
 }
 
-/** A guarantee that does not hold. */
+/** A violation of a guarantee. */
 export interface Broken {
-  /** The name of the guarantee, as it is shown. */
+  /** The display name of the guarantee. */
   rule: string;
   message: string;
 }
@@ -47,43 +54,53 @@ export interface Run<Step = unknown> {
   /** The first guarantee that was broken. No step is taken after it. */
   readonly broken: Broken | undefined;
   /**
-   * Proposes steps from the present state on, each after the one before was taken, and ends when the walk is long enough. It must not change
-   * the run. To check liveness or histories, end some walks with a step that repairs everything and checks the result.
+   * Proposes steps from the current state, each after the previous one was taken, and ends when the walk is long
+   * enough. It must not change the run. To check liveness or histories, end some walks with a step that repairs
+   * everything and checks the result.
    */
   walk(prng: Prng): Iterable<Step>;
-  /** False: the step is not possible here and changed nothing, as happens when steps before it were left out. */
+  /**
+   * Takes a step. Returns false if the step is impossible here and changed nothing, as happens when earlier steps were
+   * removed.
+   */
   take(step: Step): boolean | Promise<boolean>;
-  /** Undefined: nothing worth coming back to, as after the final check. */
+  /** Summarizes the current state; undefined if it is not worth returning to, as after the final check. */
   situation(): Situation | undefined;
-  /** The step that was just taken and its effect, in words. Called only for a story. */
+  /** Describes the step that was just taken and its effect. Called only when a case is being described. */
   tell(step: Step): string;
   close?(): void;
 }
 
 export interface Situation {
   /**
-   * A coarse sketch of the state: roles, who lacks what, what is under way. Leave out names, times and counters. The search
-   * continues from the sketches that it has tried least. Some thousands for each setup are useful; with one for each state the
-   * search is a random one.
+   * A coarse summary of the state: roles, which members lack what, and what is in flight. Leave out names, times and
+   * counters. The search continues from the summaries that it has tried least. A few thousand per setup work well; with
+   * one per state, the search becomes random.
    */
   name: string;
-  /** How many times more often the search continues from here than from a dull situation. Default: 1. */
+  /** How many times more often the search continues from this situation than from an ordinary one. The default is 1. */
   worth?: number;
 }
 
-/** A run that can be copied, for the exhaustive search. Its steps must also replay on `World.begin`. */
+/**
+ * A run that can be copied, for the exhaustive search. Its steps must also be replayable on a run from the world's
+ * `begin`.
+ */
 export interface Branching<Step = unknown> {
   readonly broken: Broken | undefined;
-  /** Equal for two states that allow the same futures, if their `options` are equal. */
+  /** A key that is equal for two states that allow the same futures, given equal `options`. */
   readonly key: string;
-  /** One bit for each thing that may happen but need not, such as a message under way. More bits allow all that fewer allow. */
+  /**
+   * One bit for each event that may happen but need not, such as the delivery of a message in flight. A state with more
+   * bits allows everything that a state with a subset allows.
+   */
   readonly options: bigint;
   steps(): Step[];
-  /** The state after this step; undefined: the step changes nothing, or leaves the bounds. */
+  /** Returns the state after this step; undefined if the step changes nothing or exceeds the bounds. */
   after(step: Step): Branching<Step> | undefined;
 }
 
-/** A run that can be played again. */
+/** A run that can be replayed. */
 export interface Case<Setup = unknown, Step = unknown> {
   world: string;
   setup: Setup;

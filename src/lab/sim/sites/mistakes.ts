@@ -1,6 +1,6 @@
 /**
- * Mistakes that the checks of a federation must find. Each writes what a wrong planner, or a wrong policy, would have written: the clusters
- * carry it out with the real code.
+ * Planted bugs that the federation checks must detect. Each writes what a faulty planner or policy would have written,
+ * and the clusters then act on it with the real code.
  */
 import { OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
 import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
@@ -20,7 +20,7 @@ export const SITE_MISTAKES = {
 export type SiteMistake = keyof typeof SITE_MISTAKES;
 export const isSiteMistake = (name: string): name is SiteMistake => Object.hasOwn(SITE_MISTAKES, name);
 
-/** The violation that each must lead to. */
+/** The kind of violation that each planted bug must cause. */
 export const FOUND_AS: Record<SiteMistake, Violation['kind']> = {
   'lost-placement': 'lost',
   'one-too-few': 'lost',
@@ -28,13 +28,13 @@ export const FOUND_AS: Record<SiteMistake, Violation['kind']> = {
   'same-ordinals': 'doubled',
 };
 
-/** Returns the function that ends the mistake. What it has done stays. */
+/** Plants a bug and returns a function that removes it. What the bug has already written remains. */
 export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Sites; shop: Shop }): () => void {
   switch (mistake) {
     case 'lost-placement':
       return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), () => 'removed');
     case 'one-too-few':
-      // Clusters keep replicas that a successful placement lacks, so the planner also claims that there is no room.
+      // Clusters keep replicas that a successful placement omits, so the bug also marks the placement as unschedulable.
       return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), (placement) =>
         sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
       );
@@ -50,7 +50,7 @@ export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Site
 
 type Rewritten<T> = T | 'removed' | undefined;
 
-/** Rewrites a record each time that it changes. `change`: undefined leaves it as it is. */
+/** Rewrites a record each time it changes. If `change` returns undefined, the record is left as it is. */
 function rewrite<T extends object>(sites: Sites, key: string, change: (record: T) => Rewritten<T>): () => void {
   let isOn = true;
   let seen: number | undefined;
@@ -58,7 +58,7 @@ function rewrite<T extends object>(sites: Sites, key: string, change: (record: T
     const { shared } = sites;
     const revision = shared.get(key)?.modRevision;
     if (!isOn || revision === undefined || revision === seen) return;
-    // It refuses what others write in its place.
+    // Write through the leading cluster, because it rejects records that other clusters write in its place.
     const { leading } = sites;
     if (leading === undefined) return;
     seen = revision;
@@ -66,7 +66,7 @@ function rewrite<T extends object>(sites: Sites, key: string, change: (record: T
     const next = change(record);
     if (next === undefined || next === record) return;
     const operations = [writeOf(key, next === 'removed' ? undefined : next)];
-    // Another writer may be faster; then the record changes once more.
+    // If another writer is faster, the record changes again and triggers another rewrite.
     leading.proposer
       .propose([{ conditions: [ifStill(key, revision)], operations }], { deadlineMs: DEADLINE_MS })
       .catch(() => undefined);

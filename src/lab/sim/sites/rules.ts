@@ -1,9 +1,10 @@
 /**
- * What must hold in a federation with workloads, whatever happens to its sites. Checked after every event:
+ * The invariants of a federation with workloads, whatever happens to its sites. They are checked after every event:
  *
- *   - no identity of a StatefulSet runs twice
- *   - once all wanted replicas answer, there are never fewer, until the next fault or the next scaling; sites that return change nothing
- *   - a placement that was decided stays until its object goes, and the ordinals that it has given stay with their clusters
+ * - No StatefulSet identity runs twice.
+ * - Once all desired replicas are reachable, their number does not fall until the next fault or scaling. Sites that
+ *   return change nothing.
+ * - A placement remains until its object is deleted, and the ordinals that it has assigned stay with their clusters.
  */
 import { OBJECTS, PLACEMENTS, recordsIn } from '#src/federation/shared-records.ts';
 import type { PlacementRecord } from '#src/federation/workloads/records.ts';
@@ -12,14 +13,17 @@ import { sharedKeyOf, type Shop, type Workload, WORKLOADS } from './shop.ts';
 import type { Site, Sites } from './sites.ts';
 import { tellCounts } from './story.ts';
 
-/** Numbers that change again within this time are reported once. */
+/** Replica counts that change again within this time are reported only once. */
 const CALM_MS = 400;
 
 export class SiteRules {
   readonly running: Running;
   readonly #sites: Sites;
   readonly #shop: Shop;
-  /** The wanted number that has run in its places, by workload. It may not fall. */
+  /**
+   * For each workload, the desired replica count that has been reached in the placed clusters. The running count must
+   * not fall below it.
+   */
   readonly #reached = new Map<Workload, number>();
   readonly #placements = new Map<string, PlacementRecord>();
   #revision = -1;
@@ -33,17 +37,17 @@ export class SiteRules {
     this.running = new Running(sites);
   }
 
-  /** The federation is formed. */
+  /** Starts checking. Call this once the federation is formed. */
   begin(): void {
     this.#sites.watch(() => this.#look());
   }
 
-  /** Everything has run once in the places that were found for it. */
+  /** Records that every workload has run once in the clusters where it was placed. */
   founded(): void {
     this.#isFounded = true;
   }
 
-  /** Forgets what was found, and all that was reached. */
+  /** Clears the violations and the replica counts reached so far. */
   forget(): void {
     this.#sites.violations.length = 0;
     this.#reached.clear();
@@ -51,7 +55,7 @@ export class SiteRules {
     this.#revision = -1;
   }
 
-  /** What runs or is shown otherwise than users have asked for; it may still become so. */
+  /** Lists what is not yet running or displayed as users requested. It may still converge. */
   unsettled(): string[] {
     const numbers = WORKLOADS.flatMap((name) => {
       const counts = this.running.counts(name);
@@ -62,7 +66,7 @@ export class SiteRules {
     return [...numbers, ...this.#unshown()];
   }
 
-  /** What users see of placements at home: the same as the clusters have agreed on. */
+  /** Lists the ResourceBindings in the owner cluster that differ from the placement agreed by the clusters. */
   #unshown(): string[] {
     return WORKLOADS.flatMap((name) => {
       const placement = this.#placements.get(sharedKeyOf(name));
@@ -76,7 +80,10 @@ export class SiteRules {
     });
   }
 
-  /** A fault begins: what runs may become less by itself. `lost`: nobody reaches this site until `returned`. */
+  /**
+   * Records the start of a fault, during which replica counts may fall. The site `lost` is unreachable until `returned`
+   * is called.
+   */
   disturbed(lost?: Site): void {
     this.#reached.clear();
     if (lost !== undefined) this.#sites.lost.add(lost);
@@ -86,7 +93,7 @@ export class SiteRules {
     this.#sites.lost.delete(site);
   }
 
-  /** How many replicas answer, of sites that are reached. */
+  /** Returns the number of replicas that run in reachable sites. */
   answering(workload: Workload): number {
     return this.#sites.all.reduce(
       (sum, site) => sum + (this.#sites.lost.has(site) ? 0 : this.running.podsOf(site, workload).length),
@@ -126,7 +133,7 @@ export class SiteRules {
     this.#reached.set(workload, this.#isInPlace(workload, wanted) ? wanted : Math.min(answering, least));
   }
 
-  /** All replicas run where they are placed. More may run elsewhere for a moment. */
+  /** Returns true if all replicas run where they are placed. Extra replicas may briefly run elsewhere. */
   #isInPlace(workload: Workload, wanted: number): boolean {
     const shares = Object.entries(this.#placements.get(sharedKeyOf(workload))?.shares ?? {});
     const isThere = ([name, { replicas }]: (typeof shares)[number]): boolean => {
@@ -172,7 +179,7 @@ export class SiteRules {
         });
   }
 
-  /** The numbers of replicas, when they have settled. */
+  /** Logs the replica counts once they have settled. */
   #report(): void {
     const text = WORKLOADS.map((name) => `${name}: ${tellCounts(this.running.counts(name))}`).join('; ');
     const nowMs = this.#sites.world.nowMs();
@@ -190,7 +197,10 @@ function placed(key: string, { shares, lost, reason }: PlacementRecord): string 
   return `${key} is placed: ${reason === 'Success' ? counts(shares) : reason}${missing}`;
 }
 
-/** The containers that run in each site, by the names of their Pods: what a user gets, whatever any store says. */
+/**
+ * The containers that run in each site, by Pod name. This is what users actually get, regardless of what any store
+ * says.
+ */
 class Running {
   readonly #sites: Sites;
   /** The names of Pods by their uid, on each engine. */
@@ -201,17 +211,19 @@ class Running {
     this.#sites = sites;
   }
 
-  /** Looks at all engines. What the other functions say is from the last look, since they are called after every event. */
+  /**
+   * Polls all engines. The other methods return the result of the last poll, because they are called after every event.
+   */
   look(): void {
     this.#pods = new Map(this.#sites.all.map((site) => [site, this.#podsIn(site)]));
   }
 
-  /** The Pods of this workload that run in a site; each once. */
+  /** Returns the distinct Pods of this workload that run in a site. */
   podsOf(site: Site, workload: string): string[] {
     return (this.#pods.get(site) ?? []).filter((name) => name.startsWith(`${workload}-`));
   }
 
-  /** How many run in each site. */
+  /** Returns the number of this workload's Pods that run in each site. */
   counts(workload: string): [string, number][] {
     return this.#sites.all.map((site) => [site.name, this.podsOf(site, workload).length]);
   }

@@ -1,7 +1,9 @@
 /**
- * A run of a federation with its workloads from a seed. Sites are cut off, slow, lost and back, and clusters lose their leaders, while
- * users keep changing and scaling what runs. After each fault of a site everything must become whole again.
- * Read next: sites.ts (the clusters), rules.ts (what is checked after every event), rules.ts (what the checks must find).
+ * Runs a federation with its workloads from a seed. Sites are cut off, slowed down, lost and restored, and clusters
+ * lose their leaders, while users keep changing and scaling the workloads. After each site fault, the federation must
+ * fully recover.
+ * Read next: sites.ts (the clusters), rules.ts (what is checked after every event), planted-bugs.ts (what the checks
+ * must find).
  */
 import { Faults } from '../engine.ts';
 import type { Profile } from '../faults.ts';
@@ -18,15 +20,18 @@ import { beginLeaderFault, beginSiteFault, leaderOf, type SiteFaultKind } from '
 import { type Site, Sites } from './sites.ts';
 
 const NAMES = ['amsterdam', 'berlin', 'cairo'];
-/** Between continents and within one. */
+/** The latency of the wide-area links between sites. */
 const WIDE: Quality = { minMs: 10, jitterMs: 10, slowChance: 0.01, slowMs: 100 };
 const SLOW_MS_MAX = 400;
-/** The time within which all that was asked for runs, at the beginning and after each fault. */
+/** The time within which all requested workloads must run, at the start and after each fault. */
 const WHOLE_MS = 30_000;
 const LOOK_MS = 100;
-/** A mistake shows within this time, or in the end. */
+/** The time within which a planted bug shows. Otherwise it shows in the final check. */
 const SHOWN_MS = 3000;
-/** Longer than the silence and the election after which the others take over. */
+/**
+ * The time allowed for a takeover. It is longer than failure detection plus the election after which the other clusters
+ * take over.
+ */
 const TAKEN_OVER_MS = 20_000;
 const LEADER_EVERY_MS = 6000;
 const LEADER_LASTS_MS = 2500;
@@ -34,9 +39,9 @@ const LEADER_LASTS_MS = 2500;
 export interface SitesRunOptions {
   seed: number;
   profile?: Profile;
-  /** Of each cluster; default: drawn. */
+  /** The number of nodes in each cluster; by default it is drawn from the seed. */
   nodes?: number | undefined;
-  /** Faults of sites, one after the other. */
+  /** The number of site faults, which are injected one after another. */
   rounds?: number;
   mutations?: readonly ReplicaMutation[];
   mistake?: SiteMistake | undefined;
@@ -48,7 +53,7 @@ export interface SitesResult {
   seed: number;
   virtualMs: number;
   events: number;
-  /** Changes that were acknowledged. */
+  /** The number of acknowledged changes. */
   edits: number;
   leaderChanges: number;
   faultsByKind: Record<string, number>;
@@ -56,11 +61,11 @@ export interface SitesResult {
   traceHash: string;
   /** The human-readable account of the run. */
   story: string[];
-  /** For a run with violations: every node and the end of its log. */
+  /** For a run with violations: the state of every node and the end of its log. */
   details: string;
 }
 
-/** What differs from seed to seed. */
+/** The parameters that are drawn from the seed. */
 interface Drawn {
   nodes: number[];
   graceMs: number;
@@ -76,7 +81,7 @@ function draw(prng: Prng, nodes: number | undefined): Drawn {
     { replicaDivisionPreference: 'Weighted' },
     { replicaDivisionPreference: 'Aggregated' },
   ];
-  // Clusters of one node are quick to play, and only those with three change their leaders.
+  // Only one cluster gets three nodes: single-node clusters run faster, but only larger ones change their leader.
   const large = prng.below(NAMES.length);
   return {
     nodes: NAMES.map((_name, at) => nodes ?? (at === large ? 3 : 1)),
@@ -104,7 +109,7 @@ export class SitesRun {
   readonly #leaderFaults: Faults<LeaderFault>;
   /** Sites whose machines are all down. */
   readonly #down = new Set<Site>();
-  /** What has to happen within a time is not held up by further faults. */
+  /** True while waiting for something with a time limit, so that no further faults delay it. */
   #isWaiting = false;
   #events = 0;
 
@@ -138,7 +143,7 @@ export class SitesRun {
     this.#shop.stop();
   }
 
-  /** The clusters make a federation, and run what users write. */
+  /** Forms the federation and creates the users' workloads. */
   async #begin(): Promise<void> {
     await this.#sites.form();
     this.#sites.watch(() => (this.#events += 1));
@@ -149,13 +154,16 @@ export class SitesRun {
     this.#rules.founded();
   }
 
-  /** Returns the function that ends the mistake. */
+  /** Plants a bug and returns a function that removes it. */
   #plant(mistake: SiteMistake): () => void {
     this.#sites.story.tell(`planted mistake: ${SITE_MISTAKES[mistake]}`);
     return makeMistake(mistake, { sites: this.#sites, shop: this.#shop });
   }
 
-  /** Plants a mistake and lets users work until it is found, or everything is whole. Returns what was found, and mends it. */
+  /**
+   * Plants a bug and lets users work until it is detected or everything has converged. Returns the violations, and
+   * repairs the damage.
+   */
   async violationsOf(mistake: SiteMistake): Promise<Violation[]> {
     const end = this.#plant(mistake);
     void this.#shop.editCopy('web');
@@ -165,7 +173,7 @@ export class SitesRun {
       await this.#sites.play(() => this.#whole(`after the mistake ${mistake}`));
     const found = [...violations];
     end();
-    // What it has written last still comes to the clusters.
+    // Wait until the bug's last writes have reached the clusters.
     await this.#sites.until(() => false, SHOWN_MS);
     this.#shop.edits.length = 0;
     this.#rules.forget();
@@ -191,7 +199,7 @@ export class SitesRun {
     };
   }
 
-  /** A site has a fault, and comes back. */
+  /** Injects one site fault and waits for the site to recover. */
   async #round(profile: Profile): Promise<void> {
     const site = this.#sites.all[this.#prng.below(NAMES.length)]!;
     const kind = KINDS[this.#prng.below(KINDS.length)]!;
@@ -220,7 +228,7 @@ export class SitesRun {
     this.#shop.start();
   }
 
-  /** Returns false when it was not done in time. */
+  /** Waits for `isDone`. Returns false if it did not become true in time. */
   async #waited(isDone: () => boolean, withinMs: number): Promise<boolean> {
     this.#isWaiting = true;
     const isInTime = await this.#sites.pass(withinMs, isDone);
@@ -228,7 +236,7 @@ export class SitesRun {
     return isInTime;
   }
 
-  /** The other clusters run all that is wanted. */
+  /** Waits until the other clusters run all the desired replicas. */
   async #takenOver(site: Site): Promise<void> {
     const isDone = (): boolean =>
       WORKLOADS.every((name) => this.#rules.answering(name) >= (this.#shop.inForce(name) ?? Infinity));
@@ -241,7 +249,7 @@ export class SitesRun {
   async #whole(when: string): Promise<void> {
     let lookMs = 0;
     const isWhole = (): boolean => {
-      // Everything is compared, which takes too long to do it after every event.
+      // The full comparison is too slow to run after every event.
       if (this.#sites.world.nowMs() < lookMs) return false;
       lookMs = this.#sites.world.nowMs() + LOOK_MS;
       return this.#shop.isIdle() && this.#shop.missing().length + this.#rules.unsettled().length === 0;
@@ -253,7 +261,9 @@ export class SitesRun {
     this.#sites.report({ kind: lost.length > 0 ? 'lost' : 'liveness', message });
   }
 
-  /** Containers survive what befalls leaders here, so the number of replicas may not fall. */
+  /**
+   * Creates the faults of cluster leaders. Containers survive these faults, so the number of replicas must not fall.
+   */
   #faultsOfLeaders(): Faults<LeaderFault> {
     const { world, all, story, prng: ofSites } = this.#sites;
     const prng = ofSites.fork('leaders');

@@ -1,8 +1,8 @@
 /**
- * What users do with a federation: they write a Deployment, a StatefulSet and a ConfigMap in one cluster, with policies that
- * propagate them, and keep scaling and changing them in any cluster. Every change that was acknowledged must be in force
- * everywhere in the end.
- * Owns: the changes that were acknowledged.
+ * The simulated users of a federation. They create a Deployment, a StatefulSet and a ConfigMap in one cluster, with
+ * policies that propagate them, and keep scaling and changing them in any cluster. Every acknowledged change must
+ * finally be in effect everywhere.
+ * Owns: the acknowledged changes.
  */
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -17,17 +17,17 @@ import type { Site, Sites } from './sites.ts';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const RETRY_MS = 200;
-/** Users do something this often, at most. */
+/** The longest interval between two user actions. */
 const ACT_EVERY_MS = 900;
 const SCALE_CHANCE = 0.3;
 const REPLICAS_MAX = 6;
 
 interface Kind {
   path: string;
-  /** The key in a cluster's store, and in the shared state. */
+  /** The object's key in a cluster's store. `shared` is its key in the shared state. */
   stored: string;
   shared: string;
-  /** Where users note something that changes no Pod. */
+  /** Builds a patch that records `token` on the object without affecting any Pod. */
   notes: (token: string) => object;
 }
 
@@ -64,7 +64,7 @@ interface Edit {
 
 export interface ShopOptions {
   sites: Sites;
-  /** Where everything is written first. */
+  /** The owner cluster, in which all objects are created. */
   home: Site;
   replicas: Record<Workload, number>;
   /** Karmada's `placement` for both workloads. */
@@ -74,12 +74,15 @@ export interface ShopOptions {
 
 export class Shop {
   readonly edits: Edit[] = [];
-  /** What each workload was scaled to last, and acknowledged. */
+  /** The last acknowledged replica count of each workload. */
   readonly wanted: Record<Workload, number>;
   readonly #options: ShopOptions;
   readonly #prng: Prng;
   readonly #clients = new Map<Site, ApiClient>();
-  /** Asked for after every event, and read when the shared state has changed. */
+  /**
+   * A cache of the replica counts in effect. It is queried after every event, and refreshed when the shared state
+   * changes.
+   */
   #forced: { revision: number } & Partial<Record<Workload, number | undefined>> = { revision: -1 };
   readonly #rounds: Rounds;
   #isScaling = false;
@@ -93,7 +96,7 @@ export class Shop {
     this.wanted = { ...options.replicas };
   }
 
-  /** Writes everything at home. */
+  /** Creates all objects in the owner cluster. */
   async found(): Promise<void> {
     const { home, placement, sites } = this.#options;
     await this.#create(home, '/apis/policy.karmada.io/v1alpha1/namespaces/default/propagationpolicies', {
@@ -117,7 +120,10 @@ export class Shop {
     );
   }
 
-  /** In all clusters but the home, the copies of a workload are changed so; none: as they are written. */
+  /**
+   * Applies these overrides to the workload's copies in all clusters except the owner. An empty list removes the
+   * overrides.
+   */
   async override(name: Workload, plaintext: object[]): Promise<void> {
     const { home, sites } = this.#options;
     const path = '/apis/policy.karmada.io/v1alpha1/namespaces/default/overridepolicies';
@@ -145,7 +151,7 @@ export class Shop {
     this.#rounds.stop();
   }
 
-  /** The replicas that are in force for all clusters; undefined before the object is shared. */
+  /** Returns the replica count in effect across all clusters; undefined before the object is shared. */
   inForce(name: Workload): number | undefined {
     const { shared } = this.#options.sites;
     if (shared.revision !== this.#forced.revision)
@@ -153,14 +159,14 @@ export class Shop {
     return this.#forced[name];
   }
 
-  /** Changes a workload in a cluster that is not its home. */
+  /** Changes a workload in a cluster other than its owner. */
   async editCopy(name: Workload): Promise<void> {
     const { home, sites } = this.#options;
     const holder = sites.all.find((site) => site !== home && this.#textIn(site, name) !== undefined);
     if (holder !== undefined) await this.#note(holder, name);
   }
 
-  /** Acknowledged changes that are missing, in each cluster that has the object. */
+  /** Lists the acknowledged changes that are missing in any cluster that has the object. */
   missing(): string[] {
     const lacking = this.#options.sites.all.flatMap((site) => {
       const texts = new Map(Object.keys(KINDS).map((name) => [name, this.#textIn(site, name)]));
@@ -174,13 +180,13 @@ export class Shop {
     return [...lacking, ...scaled];
   }
 
-  /** An object as the store of a cluster has it; undefined if it has none. */
+  /** Returns an object's text from a cluster's store; undefined if the store lacks it. */
   #textIn({ cluster }: Site, name: string): string | undefined {
     const bytes = newestView(cluster.nodes)?.get(KINDS[name]!.stored)?.bytes;
     return bytes && new TextDecoder().decode(bytes);
   }
 
-  /** The placement that users see at home; undefined: none. */
+  /** Returns the placement that users see in the owner cluster; undefined if there is none. */
   bindingOf(name: Workload): string | undefined {
     const kind = name === 'db' ? 'statefulset' : 'deployment';
     const key = `/registry/work.karmada.io/resourcebindings/default/${name}-${kind}`;
@@ -199,7 +205,7 @@ export class Shop {
   async #act(): Promise<void> {
     const { all } = this.#options.sites;
     const site = all[this.#prng.below(all.length)]!;
-    // Drawn for both, so that an outcome does not change what is drawn next.
+    // All values are drawn for both kinds of action, so that the choice does not affect later draws.
     const scales = this.#prng.chance(SCALE_CHANCE);
     const at = this.#prng.below(3);
     const replicas = this.#prng.below(REPLICAS_MAX);
@@ -214,16 +220,20 @@ export class Shop {
     this.#options.sites.story.tell(`${token} of ${name} is acknowledged in ${site.name}`);
   }
 
-  /** One after the other: of two numbers that are asked for at the same time in different clusters, either may win. */
+  /**
+   * Scales a workload, one request at a time, because either of two concurrent counts in different clusters may win.
+   */
   async #scale(site: Site, name: Workload, replicas: number): Promise<void> {
     if (this.#isScaling || this.inForce(name) !== this.wanted[name] || !this.#knowsNumber(site, name)) return;
-    // Nobody could see when the others have received the same number again, and it could come after the next one.
+    // Skip an unchanged count: its arrival in the other clusters could not be observed, and it might arrive after the
+    // next count.
     if (replicas === this.wanted[name]) return;
     this.#isScaling = true;
     const body = { spec: { replicas } };
     let status = await this.#patch(site, name, body, '/scale');
     const isCertain = status === 404;
-    // Without an answer it may happen at any time, so it is asked for until it is certain: at home, where the object always is.
+    // An unanswered request may take effect at any time, so retry until it succeeds. After a 404, retry in the owner
+    // cluster, which always has the object.
     while (status !== 200 && !isCertain) {
       await new Promise<void>((resolve) => void this.#options.sites.world.after(RETRY_MS, resolve));
       status = await this.#patch(status === 404 ? this.#options.home : site, name, body, '/scale');
@@ -234,7 +244,10 @@ export class Shop {
     this.#options.sites.story.tell(`${name} is scaled to ${replicas} in ${site.name}`);
   }
 
-  /** Whether a cluster has received what was asked for last: scaling without that is concurrent with the others. */
+  /**
+   * Returns true if a cluster has received the last requested count. Otherwise scaling there would be concurrent with
+   * the other clusters.
+   */
   #knowsNumber(site: Site, name: Workload): boolean {
     const { sites, home } = this.#options;
     const { edits } = sharedRecord<ObjectRecord>(sites.shared, OBJECTS + sharedKeyOf(name)) ?? {};
@@ -279,7 +292,7 @@ export class Shop {
   }
 }
 
-/** With the changes that the home of the object has not taken over yet. */
+/** Returns the shared replica count, including the edits that the owner cluster has not applied yet. */
 function replicasIn(shared: StoreView, name: Workload): number | undefined {
   const record = sharedRecord<ObjectRecord>(shared, OBJECTS + sharedKeyOf(name));
   if (record === undefined) return undefined;

@@ -12,13 +12,13 @@ export type SiteFaultKind = (typeof SITE_FAULTS)[number];
 
 export interface SiteFault {
   kind: SiteFaultKind;
-  /** `cut` has two sites, which do not reach each other. */
+  /** The victims. A `cut` has two sites, which cannot reach each other. */
   sites: readonly Site[];
-  /** Of `slow-link`: the delay that is added to each way, in ms. */
+  /** For `slow-link`: the delay added in each direction, in ms. */
   amount?: number;
 }
 
-/** Returns the function that ends the fault. */
+/** Begins a site fault and returns a function that ends it. */
 export function beginSiteFault(sites: Sites, { kind, sites: victims, amount = 0 }: SiteFault): () => void {
   const ends =
     kind === 'cut' ? [cutBetween(sites, victims)] : victims.map((site) => begin(sites, kind, { site, amount }));
@@ -56,7 +56,10 @@ function cutWays({ network }: Sites, near: readonly string[], far: readonly stri
 export const leaderOf = ({ cluster }: Site): SimNode | undefined =>
   cluster.nodes.find(({ process }) => process?.stage === 'running' && process.node.inspect()?.raft.role === 'leader');
 
-/** Another node leads the cluster after this, if it has one. Undefined if there is no leader now. */
+/**
+ * Begins a fault of the site's leader, so that another node takes over if there is one. Returns a function that ends
+ * the fault, or undefined if there is currently no leader.
+ */
 export function beginLeaderFault(site: Site, kind: 'kill' | 'power' | 'pause' | 'isolate'): (() => void) | undefined {
   const leader = leaderOf(site);
   return leader && beginNodeFault(site.cluster, kind, leader);

@@ -1,8 +1,8 @@
 /**
- * Clusters of whole nodes in one world, which belong to one federation. Each cluster has a site of its own. They join as operators let
- * them join, over simulated links, and a witness holds the shared state for the checks.
- * Owns: the life of the sites, and the links between them.
- * Read next: shop.ts (what runs in all of them), run.ts (a run of a seed).
+ * A federation of complete clusters in one simulated world, each in its own site. The clusters join the way operators
+ * would join them, over simulated links, and a witness holds the shared state for the checks.
+ * Owns: the lifecycle of the sites, and the links between them.
+ * Read next: users.ts (the workloads), run.ts (a run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -30,11 +30,11 @@ const FEDERATION_PATH = '/cluster/v1/federation';
 const WITNESS = 'witness';
 const WITNESS_HOST = '10.255.0.1';
 /**
- * The second byte of the first cluster's Pod addresses. Clusters may choose the same ranges, but here all sites share one network, in which
- * nodes listen at such an address, too.
+ * The second byte of the first cluster's Pod addresses. Real clusters may use the same ranges, but here all sites share
+ * one network, in which nodes also listen on such an address.
  */
 const PODS_FROM = 192;
-/** An operator waits this long for an answer. */
+/** How long an operator waits for a response. */
 const ANSWER_MS = 60_000;
 const FORM_MS = 60_000;
 
@@ -47,7 +47,7 @@ export interface SitesOptions {
   seed: number;
   /** The clusters with their numbers of nodes. */
   sites: readonly { name: string; nodes: number }[];
-  /** Of the links between sites. */
+  /** The latency of the links between sites. */
   quality: Quality;
   times: Partial<NodeTimes>;
   federationKinds: readonly KubeObject[];
@@ -56,8 +56,8 @@ export interface SitesOptions {
 }
 
 /**
- * A node loads the code for federations when it needs it. That takes real time, which no event of the simulated world may wait for, so it
- * is loaded before the first one.
+ * Preloads the federation code, which a node normally imports on demand. An import takes real time, and no simulated
+ * event may wait for that.
  */
 async function loadCode(): Promise<void> {
   await Promise.all([
@@ -74,7 +74,7 @@ export class Sites extends Stage<Promise<boolean>> {
   /** The human-readable account of the run. */
   readonly story: Story;
   readonly all: readonly Site[];
-  /** Those that nobody outside reaches now. */
+  /** The sites that are currently unreachable from outside. */
   readonly lost = new Set<Site>();
   readonly #ground: SimGround;
   readonly #options: SitesOptions;
@@ -104,7 +104,7 @@ export class Sites extends Stage<Promise<boolean>> {
       }
       return { name, cluster };
     });
-    // What a cluster finds is a violation of the whole.
+    // A violation in any cluster is a violation of the whole run.
     this.watch(() => {
       for (const { name, cluster } of this.all)
         for (const { kind, message } of cluster.violations.splice(0))
@@ -125,19 +125,19 @@ export class Sites extends Stage<Promise<boolean>> {
     return this.#ground.network;
   }
 
-  /** Of the links between sites, without faults. */
+  /** The latency of the links between sites when there is no fault. */
   get quality(): Quality {
     return this.#options.quality;
   }
 
-  /** The shared state of the federation, as the witness has it. */
+  /** The federation's shared state, as held by the witness. */
   get shared(): StoreView {
     const { member } = this.#witness ?? {};
     if (member === undefined) throw new Fault('SIM_NOT_UP', 'the federation has no witness before form()', 'never');
     return member.federation.reader.local();
   }
 
-  /** As the cluster that leads it has it; undefined: none does at the moment. */
+  /** The Federation of the leading cluster; undefined if no cluster currently leads. */
   get leading(): Federation | undefined {
     return this.all
       .flatMap(({ cluster }) => cluster.nodes.map(({ process }) => process?.node.federation()))
@@ -159,12 +159,12 @@ export class Sites extends Stage<Promise<boolean>> {
     while (await turn());
   }
 
-  /** Called after every event. */
+  /** Registers a callback that runs after every event. */
   watch(look: () => void): void {
     this.#ground.afterEvent.push(look);
   }
 
-  /** All places of a site, or of all others. */
+  /** Returns the network host names of a site's nodes. `placesBeyond` returns those of all other sites. */
   placesOf(site: Site): string[] {
     return site.cluster.nodes.map(({ name }) => name);
   }
@@ -173,13 +173,13 @@ export class Sites extends Stage<Promise<boolean>> {
     return [...this.all.filter((other) => other !== site).flatMap((other) => this.placesOf(other)), WITNESS];
   }
 
-  /** Sets the quality of all links of a site with others; undefined: as at the beginning. */
+  /** Sets the latency of all links between a site and the others; undefined restores the initial latency. */
   setQuality(site: Site, quality: Quality = this.#options.quality): void {
     for (const near of this.placesOf(site))
       for (const far of this.placesBeyond(site)) this.network.fabric.setQuality(near, far, quality);
   }
 
-  /** Part of a story: all clusters come up, and make a federation. */
+  /** Scenario step: starts all clusters and forms the federation. */
   async form(): Promise<void> {
     await loadCode();
     for (const { cluster } of this.all) await cluster.up();

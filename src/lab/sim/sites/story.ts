@@ -1,4 +1,4 @@
-/** What happened in a run, in sentences with their times, for diagnosing a failure. */
+/** A timestamped, human-readable log of a run, for diagnosing a failure. */
 import type { World } from '../clock.ts';
 
 const LINES_MAX = 2000;
@@ -18,6 +18,6 @@ export class Story {
   }
 }
 
-/** `amsterdam 2, berlin 0` */
+/** Formats counts per site, as in `amsterdam 2, berlin 0`. */
 export const tellCounts = (counts: Iterable<readonly [string, number]>): string =>
   [...counts].map(([name, count]) => `${name} ${count}`).join(', ');

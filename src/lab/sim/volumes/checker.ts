@@ -1,6 +1,7 @@
 /**
- * What the user of a volume may see, cell by cell. An acknowledged write is read by everybody who reads later. Only a new writer may take away
- * writes that were not flushed, if the last one was not closed; they never come back.
+ * Checks, cell by cell, what the user of a volume may see. Every later read must see an acknowledged write. The only
+ * exception is that a new writer may drop unflushed writes if the previous writer was not closed cleanly; dropped
+ * writes must never reappear.
  */
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
 import { Rounds } from '../engine.ts';
@@ -12,7 +13,7 @@ export interface CellWrite {
   value: number;
   generation: number;
   startMs: number;
-  /** When it was acknowledged, or a newer writer began. */
+  /** The time at which the write was acknowledged, or at which a newer writer started. */
   endMs: number;
   isAcknowledged: boolean;
   isFlushed: boolean;
@@ -32,7 +33,7 @@ export class VolumeChecker {
   readonly #unflushed = new Set<CellWrite>();
   #newest = 0;
   #newestSinceMs = 0;
-  /** The writes of this generation and older ones may be lost or return, since all in-sync copies were rolled back. */
+  /** Writes of this generation and older ones may be lost or reappear, because all in-sync copies were rolled back. */
   #rolledBack = 0;
 
   constructor(report: (violation: Violation) => void) {
@@ -51,10 +52,10 @@ export class VolumeChecker {
       endMs: Infinity,
       isAcknowledged: false,
       isFlushed: false,
-      // A writer that was replaced changes nothing any more.
+      // A write by a replaced writer must have no effect.
       goneMs: generation < this.#newest ? startMs : Infinity,
     };
-    // One object for all its cells would tie them together: a write may be torn.
+    // Each cell gets its own record, because a write may be torn.
     for (const cell of cells) {
       const own = { ...write };
       this.#writes.set(cell * 2 ** 32 + value, own);
@@ -68,13 +69,17 @@ export class VolumeChecker {
   acknowledged(cells: number[], value: number, nowMs: number): void {
     for (const cell of cells) {
       const write = this.#writes.get(cell * 2 ** 32 + value)!;
-      // Also by a writer that was replaced and does not know it: none of its flushes is answered.
+      // This also applies to a writer that was replaced without knowing it, because none of its flushes is
+      // acknowledged.
       write.endMs = Math.min(write.endMs, nowMs);
       write.isAcknowledged = true;
     }
   }
 
-  /** A writer serves. Writes of older ones that are unacknowledged by now must never take effect. */
+  /**
+   * Records that a writer has started serving. Writes of older writers that are still unacknowledged must never take
+   * effect.
+   */
   serves(generation: number, nowMs: number): void {
     if (generation <= this.#newest) return;
     this.#newest = generation;
@@ -83,12 +88,12 @@ export class VolumeChecker {
       if (write.generation < generation) write.endMs = Math.min(write.endMs, nowMs);
   }
 
-  /** No in-sync copy has all that was acknowledged up to this generation. */
+  /** Records that no in-sync copy has everything that was acknowledged up to this generation. */
   rolledBack(generation: number): void {
     this.#rolledBack = generation;
   }
 
-  /** A writer ended as it should, so all that it has acknowledged is on the disks. */
+  /** Records that a writer was closed cleanly, so that everything it acknowledged is on disk. */
   closed(generation: number): void {
     for (const write of this.#unflushed) {
       if (write.generation !== generation || !write.isAcknowledged) continue;
@@ -97,16 +102,16 @@ export class VolumeChecker {
     }
   }
 
-  /** A flush that began at this time was acknowledged. */
+  /** Records that a flush which began at `startMs` was acknowledged. */
   flushed(generation: number, startMs: number): void {
     if (generation <= this.#rolledBack) return;
     for (const write of this.#unflushed) {
-      // At the same moment the flush may have come first.
+      // A write that ended at the same instant is excluded, because the flush may have come first.
       if (write.generation > generation || !write.isAcknowledged || write.endMs >= startMs) continue;
       this.#unflushed.delete(write);
       if (write.generation === generation && write.goneMs < Infinity)
         this.#lost(`write ${write.value} was flushed by ${startMs} ms, and gone at ${write.goneMs} ms`);
-      // A writer knows only of its own writes whether they are still there.
+      // A flush vouches only for the writer's own writes, because it cannot know whether older ones still exist.
       if (write.generation === generation) write.isFlushed = true;
     }
   }
@@ -115,7 +120,8 @@ export class VolumeChecker {
     if (generation <= this.#rolledBack) return;
     const found = this.#writes.get(cell * 2 ** 32 + value);
     const where = `writer ${generation} read ${value} in cell ${cell} from ${startMs} to ${endMs} ms`;
-    // Whatever the value: the newer writer might have changed it.
+    // A read through a replaced writer is wrong whatever its value, because the newer writer might have changed the
+    // cell.
     if (generation < this.#newest && startMs >= this.#newestSinceMs)
       this.#lost(`${where}: writer ${this.#newest} serves since ${this.#newestSinceMs} ms`);
     if (value !== 0 && found === undefined) {
@@ -136,7 +142,7 @@ export class VolumeChecker {
         );
       write.goneMs = Math.min(write.goneMs, endMs);
     }
-    // What is older than a flushed value is not needed any more.
+    // Writes older than a flushed value are no longer needed.
     if (writes.length < 200 || found?.isFlushed !== true) return;
     const kept = writes.filter((write) => write === found || write.endMs > found.startMs);
     this.#cells.set(cell, kept);
@@ -147,21 +153,21 @@ const CUT_EVERY_MS = 3000;
 const DROPPED = 0.4;
 
 /**
- * Cuts of the simulated volume. A cut is a read of everything at one moment, on each copy that keeps it, and it stays as it was, whatever
- * happens to the copy afterwards.
+ * Takes and checks cuts (point-in-time snapshots) of the simulated volume. A cut must equal a read of the whole volume
+ * at one moment, on each copy that holds it, and must never change, whatever happens to the copy afterwards.
  */
 export class Cuts {
   made = 0;
   readonly #sim: SimVolume;
   readonly #prng: Prng;
   readonly #checker: VolumeChecker;
-  /** By the number of the request, which is the name of the cut. */
+  /** The pending cut requests, keyed by request number, which is also the cut's name. */
   readonly #asked = new Map<number, { writer: Writer; startMs: number }>();
   readonly #content = new Map<string, { cells: readonly number[]; nodes: string[] }>();
   readonly #rounds: Rounds;
   #next = -1;
 
-  /** `current`: who writes the volume, if anybody does. */
+  /** `current` returns the volume's current writer, if there is one. */
   constructor(
     sim: SimVolume,
     prng: Prng,
@@ -188,7 +194,7 @@ export class Cuts {
     this.#rounds.stop();
   }
 
-  /** Asks for a cut, unless this writer still owes an answer. */
+  /** Requests a cut, unless this writer still has an unanswered cut request. */
   askUnlessPending(writing: { node: SimNode; process: Process }): void {
     if ([...this.#asked.values()].every(({ writer }) => writer !== writing.process.writer)) this.#ask(writing);
   }
@@ -210,7 +216,7 @@ export class Cuts {
     this.made += 1;
     const name = String(request);
     const [first, ...others] = snapshot.nodes.map((node) => this.#sim.nodes.get(node)!.disk.cutOf(name));
-    // The files of the copy are gone since.
+    // The copy's files have been lost since the cut was taken.
     if (first === undefined) return;
     const { startMs, writer } = asked;
     const read = { generation: writer.generation, startMs, endMs: this.#sim.world.nowMs() };
@@ -231,7 +237,7 @@ export class Cuts {
     for (const { disk } of this.#sim.nodes.values()) disk.dropCut(dropped);
   }
 
-  /** All cuts have the content that they had at first. */
+  /** Checks that all cuts still have their original content. */
   check(): void {
     for (const [name, { cells, nodes }] of this.#content)
       for (const node of nodes)

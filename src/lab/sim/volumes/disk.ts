@@ -1,6 +1,6 @@
 /**
- * The disk of one copy in the simulator: cells of 64 KiB, each with the number of the write that filled it. A power cut keeps of each
- * cell any of the states since the last sync.
+ * The disk of one volume copy in the simulator. It consists of 64 KiB cells, each holding the number of the write that
+ * filled it. After a power cut, each cell may hold any of its values since the last sync.
  */
 import type { CopyHead, DiskWork, NewSnapshot, Progress } from '#src/volumes/replication/copy.ts';
 import { type DiskError, REGION_BYTES } from '#src/volumes/replication/messages.ts';
@@ -12,7 +12,10 @@ import type { Prng } from '../random.ts';
 export const CELL_BYTES = 2 ** 16;
 const CELLS_PER_REGION = REGION_BYTES / CELL_BYTES;
 
-/** What the core passes on without looking into it: the numbers of some cells, under the length that their bytes would have. */
+/**
+ * The data that the core passes on without inspecting it: the write numbers of some cells, in an array with the length
+ * that their bytes would have.
+ */
 export interface CellData extends Uint8Array {
   cells: number[];
 }
@@ -34,34 +37,37 @@ export interface DiskImage {
 }
 
 interface SimSnapshot extends Snapshot {
-  /** What was overwritten since, by region. */
+  /** The original content of the regions overwritten since the snapshot, keyed by region. */
   kept: Map<number, number[]>;
 }
 
 export class VolumeDisk {
-  /** What a read finds now, and what each cell could be after a power cut. */
+  /**
+   * The value that a read of each cell returns now. `#durable` and `#unsynced` determine its possible values after a
+   * power cut.
+   */
   readonly cells: number[];
   readonly #unsynced: { cell: number; value: number }[] = [];
   readonly #durable: number[];
   readonly #prng: Prng;
   readonly #underWay = new Set<DiskWork>();
   stored: { head: CopyHead; marks: Float64Array } | undefined;
-  /** Changes when the machine loses power. */
+  /** The id of the machine's current boot, which changes when it loses power. */
   life = 1;
-  /** Changes when the files are replaced. */
+  /** The id of the current set of files, which changes when they are replaced. */
   origin = 1;
-  /** Numbers lives and origins, so that none comes twice after a roll-back. */
+  /** The counter for `life` and `origin`, so that no id repeats after a rollback. */
   #lastNumber = 1;
   progress: Progress | undefined;
   #durableProgress: Progress | undefined;
-  /** It has older content than it once acknowledged, and has not been in sync since. */
+  /** True if the copy has older content than it once acknowledged, and has not been in sync since. */
   isRolledBack = false;
   isFull = false;
-  /** Syncs fail, and drop what they should have written. */
+  /** If true, syncs fail and drop the data that they should have written. */
   isFailing = false;
   /** Cells whose checksum is wrong until they are written again. */
   readonly damaged = new Set<number>();
-  /** Added to each work. */
+  /** An extra delay for each disk operation. */
   slowMs = 0;
   #cuts: SnapshotChain<SimSnapshot>;
   readonly #safeguards: Safeguards;
@@ -74,7 +80,7 @@ export class VolumeDisk {
     this.#durable = [...this.cells];
   }
 
-  /** Begins a work. The function that is returned ends it, after `ms`. */
+  /** Begins a disk operation. Call the returned `end` after `ms` to complete it. */
   begin(work: DiskWork): { ms: number; end: () => { data?: Uint8Array; error?: DiskError } | undefined } {
     this.#underWay.add(work);
     const finished = this.#unsynced.length;
@@ -83,7 +89,7 @@ export class VolumeDisk {
     return { ms, end: () => (this.#underWay.delete(work) ? this.#end(work, finished) : undefined) };
   }
 
-  /** The process dies: what it had begun is done in part, and nothing happens later. */
+  /** Simulates the death of the process: operations in flight are partly applied, and nothing happens afterwards. */
   stop(): void {
     for (const work of this.#underWay) {
       if (work.type === 'write') this.#write(work, () => this.#prng.chance(0.5));
@@ -104,7 +110,7 @@ export class VolumeDisk {
     this.#durable.forEach((value, cell) => (this.cells[cell] = value));
   }
 
-  /** A cell that the `even` mark vouches for, and that a power cut would change; -1 if there is none. */
+  /** Returns a cell that the `even` (in-sync) mark covers but that a power cut would change; -1 if there is none. */
   volatileCell(): number {
     const { head, marks } = this.stored!;
     return this.cells.findIndex(
@@ -126,7 +132,7 @@ export class VolumeDisk {
     });
   }
 
-  /** Goes back to an image, with the page cache and the boot that it had. The process must have ended. */
+  /** Restores an image, including its page cache and boot id. The process must have exited. */
   restore(original: DiskImage): void {
     const image = structuredClone(original);
     this.cells.splice(0, Infinity, ...image.cells);
@@ -142,23 +148,23 @@ export class VolumeDisk {
     this.stop();
   }
 
-  /** The folder is replaced by a backup, which has read the data at one moment and the other files at another. */
+  /** Replaces the folder with a backup that read the data at one moment and the other files at another. */
   restoreFolder({ data, metadata }: Record<'data' | 'metadata', DiskImage>): void {
     const { cells } = data;
     const origin = ++this.#lastNumber;
     this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
-    // As src/volumes/process/unmarked-data.ts does.
+    // Mark regions that have data but no mark, as src/volumes/process/unmarked-data.ts does.
     const { marks } = this.stored!;
     for (const region of marks.keys()) if (this.#region(region).some((value) => value !== 0)) marks[region] ||= UNKNOWN;
     this.stop();
   }
 
-  /** A cell changes as by a mistake in a proof: the copy's own checksums agree with it. */
+  /** Changes a cell undetectably, as a bug in replication would: the copy's own checksums still match. */
   falsify(cell: number, value: number): void {
     this.cells[cell] = this.#durable[cell] = value;
   }
 
-  /** The files are gone, as after a replaced disk. The process must have ended. */
+  /** Removes all files, as after a disk replacement. The process must have exited. */
   clear(): void {
     this.stored = undefined;
     this.progress = this.#durableProgress = undefined;
@@ -192,7 +198,8 @@ export class VolumeDisk {
       this.#cuts.noted(work.marks);
       return work.snapshot === undefined ? {} : { data: work.snapshot.about };
     }
-    // A sync vouches for what had finished when it began. Only one runs at a time, so nothing was taken out meanwhile.
+    // A sync covers the writes that had finished when it began. Only one sync runs at a time, so none of them was
+    // removed from the list meanwhile.
     const covered = this.#unsynced.splice(0, finished);
     for (const { cell, value } of covered) if (!this.isFailing || this.#prng.chance(0.5)) this.#durable[cell] = value;
     if (!this.isFailing) return {};
@@ -249,7 +256,7 @@ export class VolumeDisk {
     return this.#cuts.all.flatMap(({ name, isDropped }) => (isDropped ? [] : [name]));
   }
 
-  /** Undefined if it is not on this disk. */
+  /** Returns the cells of the named cut; undefined if it is not on this disk. */
   cutOf(name: string): number[] | undefined {
     const snapshot = this.#cuts.find(name);
     return (

@@ -1,7 +1,8 @@
 /**
- * The checker of runs in which the record is set back, so that a volume has several histories. Each write descends from the value
- * that its Pod knew in that cell, and a disk *has* a write if its cell holds that value or a descendant. Every flushed write must
- * be in use or set aside, and each sentence of `kontiki volume` must be true of the disks.
+ * The checker for runs in which the volume record is rolled back, so that a volume has several histories. Each write
+ * descends from the value that its Pod last saw in that cell, and a disk counts as having a write if the cell holds
+ * that value or a descendant. Every flushed write must be in use or set aside, and every statement of `kontiki volume`
+ * must be true of the disks.
  */
 import { CELL_BYTES } from './disk.ts';
 import { ID, type OperatedVolume, type Stored } from './operated.ts';
@@ -9,9 +10,9 @@ import { ID, type OperatedVolume, type Stored } from './operated.ts';
 export class Histories {
   readonly #sim: OperatedVolume;
   readonly #writes = new Map<number, { cell: number; parent: number; isFlushed: boolean }>();
-  /** Flushed writes without a flushed descendant, of all histories. */
+  /** The flushed writes of all histories that have no flushed descendant. */
   readonly #owed = new Set<number>();
-  /** By cell: the last flushed write of the history in use. */
+  /** The last flushed write of the history in use, keyed by cell. */
   readonly #inUse = new Map<number, number>();
   #epoch: string | undefined;
 
@@ -31,7 +32,7 @@ export class Histories {
     if (generation > (this.#sim.record.lineage?.generation ?? 0)) this.#inUse.set(write.cell, value);
   }
 
-  /** A Pod has read the whole volume. */
+  /** Checks a Pod's read of the whole volume. */
   read(cells: readonly number[], generation: number): void {
     if (generation !== this.#sim.record.generation || this.#sim.cluster !== this.#sim.record.cluster) return;
     for (const [cell, value] of this.#inUse)
@@ -39,7 +40,10 @@ export class Histories {
         this.#lost(`a Pod reads ${cells[cell]} in cell ${cell}, where ${value} was flushed`);
   }
 
-  /** The record has changed. In a new epoch the history in use is that of the copy from which the volume continues. */
+  /**
+   * Called when the record has changed. In a new epoch, the history in use is that of the copy from which the volume
+   * continues.
+   */
   changed(): void {
     const { lineage, copies, cluster } = this.#sim.record;
     if (lineage?.epoch === this.#epoch || cluster !== this.#sim.cluster) return;
@@ -52,19 +56,19 @@ export class Histories {
     });
   }
 
-  /** True if these files have a flushed write that no others have. */
+  /** Returns true if these files hold a flushed write that no other files hold. */
   isLastWith(files: readonly Stored[]): boolean {
     const others = this.#all().filter((stored) => !files.includes(stored));
     return [...this.#owed].some((value) => !others.some((stored) => this.#has(stored, value)));
   }
 
-  /** The operator gives up what this copy has beyond the history in use. */
+  /** Records that the operator has discarded the writes that this copy has beyond the history in use. */
   discarded(stored: Stored): void {
     const used = new Set(this.#inUse.values());
     for (const value of this.#owed) if (!used.has(value) && this.#has(stored, value)) this.#owed.delete(value);
   }
 
-  /** What holds at any time. */
+  /** Checks the invariants that hold at all times. */
   check(): void {
     const all = this.#all();
     for (const value of this.#owed)
@@ -83,7 +87,7 @@ export class Histories {
         this.#lost(`${name} is said to be set aside on ${node}, and is not there`);
   }
 
-  /** What holds when all nodes have been up for a while. */
+  /** Checks the invariants that hold once all nodes have been up for a while. */
   checkSettled(): void {
     const { view, holders, record } = this.#sim;
     const named = (view.setAside ?? []).map(({ node, name }) => holders.get(node)!.setAside.get(name)!);
@@ -112,14 +116,14 @@ export class Histories {
     return this.#descends(disk.cells[this.#writes.get(value)!.cell]!, value);
   }
 
-  /** Values rise with time. */
+  /** Returns true if `found` is `value` or descends from it. Values increase with time. */
   #descends(found: number, value: number): boolean {
     let at = found;
     while (at > value) at = this.#writes.get(at)!.parent;
     return at === value;
   }
 
-  /** The value or its nearest ancestor that was flushed; 0: none. */
+  /** Returns the value if it was flushed, or else its nearest flushed ancestor; 0 if there is none. */
   #flushedIn(value: number): number {
     let at = value;
     while (at !== 0 && !this.#writes.get(at)!.isFlushed) at = this.#writes.get(at)!.parent;

@@ -1,7 +1,8 @@
 /**
- * The volume of world.ts with the cluster around it: nodes compare their copies with the record and report, the leader corrects the record,
- * and the record may be set back. All decisions are the real ones (src/volumes/records); moving files is played here.
- * Read next: operator.ts (what is done to it), histories.ts (what must hold).
+ * The volume of world.ts with the cluster around it: nodes compare their copies with the record and report, the leader
+ * corrects the record, and the record may be rolled back. All decisions are made by the real code
+ * (src/volumes/records); moving files is simulated here.
+ * Read next: operator.ts (the operator's actions), histories.ts (the invariants).
  */
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
 import { corrected } from '#src/volumes/records/audit.ts';
@@ -17,10 +18,13 @@ import { SimVolume } from './world.ts';
 export const ID = 'pvc-1';
 const NODE_MS = 400;
 const LEADER_MS = 2000;
-/** Shorter than in a real node, and without the day for which a removed copy is kept. */
+/**
+ * The time after which a copy that no record names is forgotten. It is shorter than in a real node, and omits the day
+ * for which a removed copy is retained.
+ */
 const FORGOTTEN_MS = 5000;
 
-/** The folder of a copy. */
+/** The folder of a volume copy. */
 export interface Stored {
   disk: VolumeDisk;
   bytes: number;
@@ -30,9 +34,9 @@ export interface Stored {
 interface Holder {
   own: Stored;
   setAside: Map<string, Stored>;
-  /** The rest is in the memory of its process. */
+  /** The node's cached record. This field and those below are in the memory of its process. */
   record?: VolumeRecord | undefined;
-  /** The epoch in which writers may use the copy; undefined: none may. */
+  /** The epoch in which writers may use the copy; undefined if no writer may use it. */
   admitted?: string | undefined;
   hasDropped?: boolean;
   unnamedMs?: number | undefined;
@@ -112,14 +116,14 @@ export class OperatedVolume extends SimVolume {
       holder.own.label = { cluster: record.cluster, lineage: record.lineage };
       holder.own.bytes = Math.max(holder.own.bytes, record.bytes);
       holder.admitted = epoch;
-      // The writer greets again.
+      // Reset the links, so that the writer repeats its handshake.
       if (holder.hasDropped === true) this.resetLinks(name);
       holder.hasDropped = false;
       this.#report(name, record);
     }
   }
 
-  /** The node gets other files for the volume: new ones, or those that were set aside under the name `from`. */
+  /** Replaces the node's files for the volume, with new files or with those set aside under the name `from`. */
   replace(name: string, { isSetAside, from }: { isSetAside: boolean; from?: string }): void {
     const node = this.nodes.get(name)!;
     const wasRunning = node.process !== undefined;
@@ -164,12 +168,12 @@ export class OperatedVolume extends SimVolume {
     return [...this.rooms.keys()].map((node) => ({ node, freeBytes: 2 ** 40 }));
   }
 
-  /** What `kontiki volume` says. */
+  /** The view that `kontiki volume` shows. */
   get view(): VolumeView {
     return viewOf(this.record, this.rooms, this.cluster, this.#safe);
   }
 
-  /** Stores a change of the record, if it is one. */
+  /** Stores the new record if it differs from the current one. */
   put(to: VolumeRecord | undefined): void {
     if (to !== undefined && JSON.stringify(to) !== JSON.stringify(this.record)) this.change(this.record.revision!, to);
   }
@@ -189,7 +193,7 @@ export class OperatedVolume extends SimVolume {
     if (copies !== undefined) this.put({ ...record, copies });
   }
 
-  /** `kontiki recover`, or `kontiki snapshot restore`: another cluster begins with this record. */
+  /** Simulates `kontiki recover` or `kontiki snapshot restore`: a new cluster starts from this record. */
   restore(record: VolumeRecord): void {
     this.cluster = `cluster-${this.record.revision}`;
     this.log(`the cluster goes back to the record ${record.revision}`);

@@ -1,7 +1,8 @@
 /**
- * A run from a seed in which the faults are an operator's actions: disks are replaced, members drained and removed, copies moved, the volume
- * grows, and the cluster is recovered or restored to an older record, while a Pod writes and while none does. The operator believes
- * `kontiki volume`. In the end the volume must work, and every flushed write must be in use or set aside.
+ * A seeded run in which the faults are an operator's actions: disks are replaced, members are drained and removed,
+ * copies are moved, the volume grows, and the cluster is recovered or restored to an older record, both while a Pod
+ * writes and while none does. The operator trusts the output of `kontiki volume`. At the end the volume must work, and
+ * every flushed write must be in use or set aside.
  */
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -26,7 +27,7 @@ const LASTS_MS = 25_000;
 const AWAY_MS = 4500;
 const CHECK_MS = 200;
 const HEAL_MS = 120_000;
-/** For nodes to set aside the copies that no record names. */
+/** The time that nodes need to set aside the copies that no record names. */
 const SETTLE_MS = 12_000;
 
 export const OPERATOR_ACTIONS = [
@@ -49,7 +50,7 @@ export type OperatorAction = (typeof OPERATOR_ACTIONS)[number];
 export interface OperatorResult {
   violations: Violation[];
   flushes: number;
-  /** Copies that are set aside in the end. */
+  /** The number of copies that are set aside at the end. */
   setAside: number;
   actions: Partial<Record<OperatorAction, number>>;
 }
@@ -91,7 +92,7 @@ export async function runOperator(options: {
     faults.start();
     await sim.pass(faultsMs);
     faults.heal();
-    // No Pod helps to make the copies whole.
+    // The copies must get back in sync without the help of a running Pod.
     workload.idle += 1;
     await sim.pass(SETTLE_MS);
     if (sim.record.cluster !== sim.cluster || sim.view.loss.includes('gone')) operator.use();
@@ -107,7 +108,7 @@ export async function runOperator(options: {
   return { violations: sim.violations, flushes: workload.flushes, setAside, actions: faults.byKind };
 }
 
-/** The condition is too costly for every event. */
+/** Wraps a condition so that it is evaluated at most once per `ms`, because it is too costly for every event. */
 function everyMs(sim: OperatedVolume, ms: number, holds: () => boolean): () => boolean {
   let nextMs = 0;
   return () => {
@@ -204,7 +205,10 @@ class Operator {
     return [own, ...setAside.values()];
   }
 
-  /** A second fault within seconds would lose the volume by right (`isSpare`). */
+  /**
+   * Replaces a node's disk, but only if its copy is spare (`isSpare`). A second fault within seconds could otherwise
+   * legitimately lose the volume.
+   */
   #replaceDisk(name: string, mayGo: () => boolean): End {
     const sim = this.#sim;
     sim.stop(name, 'power');
@@ -217,7 +221,9 @@ class Operator {
     };
   }
 
-  /** The disk is wiped on the word of `kontiki member remove` alone, and the machine rejoins. */
+  /**
+   * Removes a member, wipes its disk trusting only the result of `kontiki member remove`, and lets the machine rejoin.
+   */
   #removeMember(name: string): End {
     const sim = this.#sim;
     const { cluster, rooms } = sim;
@@ -238,7 +244,9 @@ class Operator {
     };
   }
 
-  /** This node falls behind, all others are lost, and the cluster is recovered from it. The others rejoin later. */
+  /**
+   * Lets this node fall behind, loses all the others, and recovers the cluster from this node. The others rejoin later.
+   */
   #recover(name: string): End {
     const sim = this.#sim;
     const stale = this.#past.at(-1) ?? sim.record;
@@ -256,7 +264,7 @@ class Operator {
     };
   }
 
-  /** Volume processes may run on while the cluster is restored. */
+  /** Restores the cluster to an older record. Volume processes may keep running meanwhile. */
   #restore(): End {
     const sim = this.#sim;
     const late = NODES.filter(() => this.#prng.chance(0.4));
@@ -279,7 +287,7 @@ class Operator {
       sim.report({ kind: 'lost', message: `a snapshot is lost by ${JSON.stringify(order)}` });
   }
 
-  /** `kontiki volume use`. */
+  /** Simulates `kontiki volume use`. */
   use(): void {
     const sim = this.#sim;
     const [chosen] = sim.view.setAside ?? [];

@@ -1,4 +1,4 @@
-/** The Pods of a simulated volume: what they write, read and flush. The checker sees every answer. */
+/** The Pods of a simulated volume, which write, read and flush. The checker sees every response. */
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
 import { Rounds } from '../engine.ts';
@@ -19,10 +19,13 @@ interface Load {
   firstCell(prng: Prng, length: number, nowMs: number): number;
 }
 
-/** Now and then nobody does anything for a while. */
+/** The pause of a busy Pod: mostly short, with an occasional long idle period. */
 const busy = (prng: Prng): number => prng.below(prng.below(400) === 0 ? 8000 : 30);
 
-/** A constant load on all cells hides a lost write by overwriting it, so most of these leave something alone. */
+/**
+ * The load patterns. A constant load on all cells hides a lost write by overwriting it, so most patterns leave some
+ * cells alone.
+ */
 export const LOADS = {
   // Some cells are used more than others.
   mixed: { waitMs: busy, firstCell: (prng, length) => prng.below(prng.chance(0.5) ? 6 : CELLS - length) },
@@ -52,7 +55,7 @@ interface Request {
   generation: number;
 }
 
-/** Each writer that serves has a Pod of its own, also one that was replaced and does not know it. */
+/** The simulated Pods. Each serving writer has its own Pod, including a writer that was replaced without knowing it. */
 export class Pods {
   readonly checker: VolumeChecker;
   answeredCut: (answer: Answer) => void = () => undefined;
@@ -80,7 +83,7 @@ export class Pods {
       () => this.#act(),
     );
     sim.answered = (_node, writer, answer) => this.#answered(writer, answer);
-    // The kernel's next request comes in the same buffer.
+    // Overwrite a freed buffer, because the kernel reuses it for its next request.
     sim.freed = (writer, request) => this.#written.get(writer)?.get(request)?.cells.fill(-1);
     sim.closed = ({ generation }) => this.checker.closed(generation);
   }
@@ -90,7 +93,7 @@ export class Pods {
     return writer !== undefined && (this.#requests.get(writer)?.size ?? 0) === 0;
   }
 
-  /** The writer of the record, if it serves. */
+  /** Returns the writer that the record names, if it is serving. */
   current(): { node: SimNode; process: Process } | undefined {
     const node = this.#sim.nodes.get(this.#sim.record.writer ?? '');
     const process = node?.process;
@@ -108,7 +111,7 @@ export class Pods {
     this.#rounds.stop();
   }
 
-  /** One request for everything. */
+  /** Sends one read or flush that covers the whole volume. */
   all(type: 'read' | 'flush'): void {
     const current = this.current();
     if (current === undefined) return;
@@ -125,7 +128,7 @@ export class Pods {
       this.#serves(writer);
       const underWay = this.#requests.get(writer)?.size ?? 0;
       if (underWay >= 2 * UNDER_WAY_MAX) continue;
-      // While writes have to wait, others still read.
+      // When too many requests are in flight, only reads are sent.
       const draw = underWay < UNDER_WAY_MAX ? this.#prng.below(100) : 55;
       const length = 1 + this.#prng.below(3);
       const from = this.#load.firstCell(this.#prng, length, this.#sim.world.nowMs());
@@ -139,7 +142,7 @@ export class Pods {
     this.#generations.set(writer, writer.generation);
     this.#sim.isUsed = true;
     this.checker.serves(writer.generation, this.#sim.world.nowMs());
-    // The Pod of a replaced writer has long been waiting for answers, and would not read any more.
+    // The Pod of a replaced writer has long been blocked on responses, and would not send any more reads by itself.
     for (const node of this.#sim.nodes.values()) {
       const { process } = node;
       const old = process?.writer;

@@ -9,8 +9,9 @@ import type { DiskImage, VolumeDisk } from './disk.ts';
 import type { SimVolume } from './world.ts';
 
 /**
- * `rolled-back` stands for a snapshot of a virtual machine's disk, and for an old disk that is put back. With memory it also stands
- * for a clone that takes the place of the original. Images stay usable, so a disk may also return to a history that was abandoned.
+ * The kinds of rollback. `rolled-back` models a snapshot of a virtual machine's disk, or an old disk that is put back.
+ * With memory, it also models a clone that replaces the original. Images stay usable, so a disk may also return to an
+ * abandoned history.
  */
 export const ROLL_BACKS = ['rolled-back', 'rolled-back-with-memory', 'folder-restored', 'all-rolled-back'] as const;
 type RollBack = (typeof ROLL_BACKS)[number];
@@ -23,7 +24,7 @@ export class RollBacks {
   readonly #prng: Prng;
   readonly #checker: VolumeChecker;
   readonly #rounds: Rounds;
-  /** By node, the oldest first. */
+  /** The disk images of each node, oldest first. */
   readonly #images = new Map<string, DiskImage[]>();
   #hasLostWrites = false;
 
@@ -49,7 +50,7 @@ export class RollBacks {
 
   #takeImages(): void {
     for (const { name, disk } of this.#sim.nodes.values()) {
-      // Files that are gone are a fault of their own, with its own limits (`isSpare`).
+      // Missing files are a separate fault with its own limits (`isSpare`).
       if ((disk.stored?.head.even ?? 0) === 0) continue;
       const images = this.#images.get(name) ?? [];
       this.#images.set(name, images);
@@ -57,7 +58,7 @@ export class RollBacks {
     }
   }
 
-  /** Returns what starts the machines again. */
+  /** Begins a rollback and returns a function that restarts the machines. */
   begin(kind: RollBack, node: string): () => void {
     const sim = this.#sim;
     const names = kind === 'all-rolled-back' ? [...sim.nodes.keys()] : [node];
@@ -74,7 +75,7 @@ export class RollBacks {
     return () => names.forEach((name) => sim.start(name));
   }
 
-  /** Plays the nodes, which set a copy aside when the record says so (src/volumes/process/own-copies.ts). */
+  /** Simulates the nodes, which set a copy aside when the record says so (src/volumes/process/own-copies.ts). */
   recordChanged(): void {
     const sim = this.#sim;
     this.check();
@@ -89,7 +90,7 @@ export class RollBacks {
     }
   }
 
-  /** A copy with writes that the volume has lost must keep them. */
+  /** Checks that a copy with writes that the volume has lost is not overwritten. */
   #checkOverwrite(name: string): void {
     const { record, nodes } = this.#sim;
     const { continuedFrom = Infinity } = record.copies.find(({ node }) => node === name) ?? {};

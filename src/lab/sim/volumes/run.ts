@@ -1,7 +1,7 @@
 /**
- * A run of a replicated volume from a seed. Pods write, read and flush through any node that believes it is the writer, while
- * machines lose power, links are cut and the cluster moves the volume. In the end every copy must be whole, equal, and hold what
- * was flushed.
+ * Runs a replicated volume from a seed. Pods write, read and flush through any node that believes it is the writer,
+ * while machines lose power, links are cut and the cluster moves the volume. At the end all copies must be in sync, be
+ * equal, and hold everything that was flushed.
  */
 import { awaitsVerification } from '#src/volumes/record.ts';
 import { safeguardsWith, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
@@ -16,7 +16,7 @@ import { SimVolume } from './world.ts';
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const FAULT_EVERY_MS = 2500;
 const FAULT_LASTS_MS = 9000;
-/** After the last fault everything must be whole again within this time. */
+/** The time after the last fault within which all copies must be in sync again. */
 const HEAL_MS = 90_000;
 /** A writer that does not serve for this long is replaced by the cluster. */
 const REPLACED_MS = 8000;
@@ -54,7 +54,7 @@ export interface VolumeResult {
   reads: number;
   cuts: number;
   generations: number;
-  /** From the end of the faults until all copies were whole. */
+  /** The time from the end of the faults until all copies were in sync. */
   healedMs: number;
   faults: Partial<Record<VolumeFault, number>>;
 }
@@ -64,7 +64,7 @@ export interface VolumeOptions {
   mutation?: VolumeMutation;
   faults?: readonly VolumeFault[];
   load?: VolumeLoad;
-  /** False: no cuts are made. */
+  /** If false, no cuts (point-in-time snapshots) are taken. */
   cuts?: boolean;
   log?: (line: string) => void;
 }
@@ -74,9 +74,9 @@ export interface PreparedVolume {
   sim: SimVolume;
   faults: Faults<FaultRecord<VolumeFault>>;
   isPossible: (kind: VolumeFault, node: string) => boolean;
-  /** With `script` no faults are drawn, and each lasts as long as it says. */
+  /** Starts the run. With `script`, no faults are drawn and each lasts as long as the script says. */
   start(script?: readonly FaultRecord<VolumeFault>[]): void;
-  /** The end of the story: all faults end, and the result is checked. */
+  /** The last phase of the scenario: ends all faults and checks the result. */
   heal: () => Promise<void>;
   result(): VolumeResult;
 }
@@ -106,7 +106,7 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
   if (log !== undefined) sim.log = (line) => log(`${world.nowMs().toFixed(1)} ${line}`);
   const pods = new Pods(sim, prng.fork('pods'), options.load ?? 'mixed');
   const rollBacks = new RollBacks(sim, prng.fork('roll-backs'), pods.checker);
-  /** Until the end, when a difference is planted. */
+  /** The copies must be equal until the final check plants a difference. */
   let mustBeEqual = true;
   sim.changed = () => {
     rollBacks.recordChanged();
@@ -140,16 +140,16 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     const endMs = world.nowMs();
     await demand('not all copies are whole', isWhole);
     healedMs = world.nowMs() - endMs;
-    // What is flushed now must outlive that all machines lose power at once.
+    // Data that is flushed now must survive a simultaneous power loss of all machines.
     pods.stop();
     await demand('requests are not answered', () => pods.isQuiet);
     const { flushes: flushedBefore } = pods;
     await demand('a flush is not answered', () => {
-      // A writer that is about to end refuses it.
+      // Repeat the flush, because a writer that is about to stop rejects it.
       if (pods.isQuiet && pods.flushes === flushedBefore) pods.all('flush');
       return pods.isQuiet && pods.flushes > flushedBefore;
     });
-    // A disk that was stuck may have been left out only now.
+    // Wait again, because a copy with a hung disk may have been dropped only now.
     await demand('not all copies are whole', isWhole);
     checkEqual(sim);
     for (const name of NODES) sim.stop(name, 'power');
@@ -186,7 +186,9 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
   return { sim, faults, isPossible, start, heal, result };
 }
 
-/** A planted difference is reported and left alone, and the report ends with the difference. */
+/**
+ * Checks that verification reports a planted difference without repairing it, and stops reporting it once it is gone.
+ */
 async function checkVerification(
   sim: SimVolume,
   prng: Prng,
@@ -224,7 +226,7 @@ function checkEqual(sim: SimVolume): void {
     });
 }
 
-/** Gives the volume to another node when its writer is gone. */
+/** The simulated cluster, which moves the volume to another node when its writer is lost. */
 class Cluster {
   readonly #sim: SimVolume;
   readonly #prng: Prng;
@@ -250,13 +252,13 @@ class Cluster {
   }
 }
 
-/** What breaks, and how. */
+/** Creates the faults of a volume run. */
 function volumeFaults(
   sim: SimVolume,
   prng: Prng,
   { kinds, pods, rollBacks }: { kinds: readonly VolumeFault[]; pods: Pods; rollBacks: RollBacks },
 ): Pick<PreparedVolume, 'faults' | 'isPossible'> {
-  /** The time until the next fault, if it is drawn already. */
+  /** The time until the next fault, if it has already been drawn. */
   let drawnMs: number | undefined;
   const faults = new Faults<FaultRecord<VolumeFault>>(sim.world, {
     waitMs() {
@@ -276,11 +278,12 @@ function volumeFaults(
       const end = begin(fault);
       rollBacks.check();
       if (fault.lastsMs > 0) return end;
-      // Drawn last, and after the time until the next fault: the seeds that are known to show a mistake stay what they were.
+      // The duration is drawn last, after the time until the next fault, so that seeds known to reveal a bug still give
+      // the same runs.
       drawnMs = prng.below(2 * FAULT_EVERY_MS);
       const part = prng.below(10);
       const ms = prng.below(FAULT_LASTS_MS);
-      // Some end before anybody notices, and some last longer than the promises of copies.
+      // Some faults end before they are noticed, and some outlast the promises that volume copies give.
       fault.lastsMs = part < 3 ? ms / 50 : part < 8 ? ms : 3 * ms;
       return end;
     },
@@ -326,7 +329,8 @@ function volumeFaults(
         return () => sim.start(name);
       case 'isolated': {
         node.hasCluster = prng.chance(0.3);
-        // The cluster moves the Pod, while the old one keeps running as long as it can. The other copies may not remember it.
+        // The cluster moves the Pod, while the old Pod keeps running as long as it can. The other copies may restart
+        // and forget the old writer.
         if (name === sim.record.writer && prng.chance(0.7)) {
           const others = NODES.filter((one) => one !== name && sim.nodes.get(one)!.process !== undefined);
           if (prng.chance(0.4)) for (const one of others) sim.stop(one, 'process');
@@ -366,7 +370,7 @@ function volumeFaults(
         return () => void (disk.isFull = false);
       case 'damaged-disk':
         for (let count = 0; count < 10; count += 1) disk.damaged.add(prng.below(disk.cells.length));
-        // A check has found some of them.
+        // Sometimes a check has already found some of the damaged cells.
         if (process !== undefined && prng.chance(0.5)) sim.check(name);
         return () => disk.damaged.clear();
       case 'paused':
@@ -394,13 +398,13 @@ function volumeFaults(
           sim.start(name);
         };
       case 'old-copy': {
-        // The record forgets a copy, and takes it back later with all that is still on its disk.
+        // The record drops a copy, and later adds it back with whatever is still on its disk.
         const { copies } = sim.record;
         sim.edit({ copies: copies.filter((copy) => copy.node !== name) });
         return () => sim.edit({ copies: [...sim.record.copies, { node: name, state: 'behind' }] });
       }
       case 'failing-sync': {
-        // Virtual machines may share their storage.
+        // Syncs may fail on all disks at once, because virtual machines may share their storage.
         const disks = prng.chance(0.5) ? [disk] : [...sim.nodes.values()].map((one) => one.disk);
         for (const one of disks) one.isFailing = true;
         return () => disks.forEach((one) => (one.isFailing = false));

@@ -1,6 +1,7 @@
 /**
- * The writers of an operated volume: a Pod that reads all of it and then writes and flushes one cell after the other, or, while
- * no Pod uses it, the repair of its copies. Also what gives the volume to a node, as kubelet and attacher do.
+ * The writers of an operated volume: a Pod that reads the whole volume and then writes and flushes one cell after
+ * another, or, while no Pod uses the volume, the repair of its copies. This file also assigns the volume to a node, as
+ * the kubelet and attacher do.
  */
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
 import { Rounds } from '../engine.ts';
@@ -16,17 +17,17 @@ const REPLACED_MS = 18_000;
 const CELLS_AT_ONCE = 16;
 
 interface Pod {
-  /** What it has read or written, from the first cell on. */
+  /** The values that the Pod has read or written, starting at the first cell. */
   cells: number[];
   /** The size of the volume when it was mounted. */
   bytes: number;
-  /** What it does with the answer that it waits for. */
+  /** The handler for the response that the Pod is waiting for. */
   next?: ((answer: Answer) => void) | undefined;
 }
 
 export class Workload {
   flushes = 0;
-  /** Above 0: no Pod wants the volume. */
+  /** While this is above 0, no Pod wants the volume. */
   idle = 0;
   readonly #sim: OperatedVolume;
   readonly #prng: Prng;
@@ -54,7 +55,7 @@ export class Workload {
     ).start();
   }
 
-  /** Returns what uncordons the node. */
+  /** Drains a node and returns a function that uncordons it. */
   drain(name: string): () => void {
     this.#drained.push(name);
     return () => void this.#drained.splice(this.#drained.indexOf(name), 1);
@@ -67,7 +68,7 @@ export class Workload {
   #step(): void {
     this.#place();
     if (this.idle > 0) return;
-    // Also writers that were replaced, and do not know it.
+    // This includes writers that were replaced without knowing it.
     for (const node of this.#sim.nodes.values()) if (node.process?.writer?.state === 'serving') this.#use(node);
   }
 

@@ -1,6 +1,7 @@
 /**
- * A volume in a small world: nodes with disks, links between them, and the record in a cluster that some nodes may not reach. The cores are
- * the real ones. What is sent over a link keeps its order, waits while the link is cut, and may arrive late after the link has ended.
+ * A replicated volume in a small simulated world: nodes with disks, links between them, and the volume record in a
+ * cluster that some nodes may not reach. The replication cores are the real ones. Messages on a link keep their order,
+ * wait while the link is cut, and may arrive late after the link has closed.
  */
 import { Copy } from '#src/volumes/replication/copy.ts';
 import { type FromCopy, REGION_BYTES, SILENT_MS, TICK_MS, type ToCopy } from '#src/volumes/replication/messages.ts';
@@ -11,17 +12,17 @@ import { Stage } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { CELL_BYTES, VolumeDisk } from './disk.ts';
 
-/** How long a link without traffic takes to end, and a node to open the next. */
+/** How long a link without traffic takes to close. `LINK_OPENS_MS` is how long a node takes to open the next. */
 const LINK_ENDS_MS = 4000;
 const LINK_OPENS_MS = 300;
-/** What was in flight when a link ended may wait this long in the buffers of the receiver. */
+/** How long messages that were in flight when a link closed may wait in the receiver's buffers. */
 const LATE_MS = 8000;
 
 export interface Process {
   clock: NodeClock;
   copy: Copy;
   writer: Writer | undefined;
-  /** A sync has failed, and no handshake has followed yet. */
+  /** True if a sync has failed and no handshake has followed yet. */
   hasFailedSync?: boolean;
 }
 
@@ -29,11 +30,11 @@ export interface SimNode {
   name: string;
   disk: VolumeDisk;
   process: Process | undefined;
-  /** False while it does not reach the cluster: what it asks for is done late, and what it receives is stale. */
+  /** False while the node cannot reach the cluster: its requests are delayed and its information is stale. */
   hasCluster: boolean;
-  /** The newest record that it has received. */
+  /** The newest record that the node has received. */
   record?: WriterRecord;
-  /** When its process ended last. */
+  /** The time at which the node's process last exited. */
   endedMs: number;
 }
 
@@ -41,7 +42,7 @@ interface Link {
   from: Process;
   to: Process;
   names: [writer: string, copy: string];
-  /** Messages on the way: [to the copy, to the writer]. */
+  /** The messages in flight: [to the copy, to the writer]. */
   queues: [(() => void)[], (() => void)[]];
   isOpen: boolean;
 }
@@ -53,18 +54,18 @@ export class SimVolume extends Stage {
   /** Directions that are cut, as `from>to`. */
   readonly cuts = new Set<string>();
   record: WriterRecord;
-  /** Records that writers have asked for, on their way to the cluster. */
+  /** The record changes that writers have requested and that have not reached the cluster yet. */
   readonly #asked = new Set<WriterRecord>();
-  /** A Pod has had the volume. The next record says so. */
+  /** True once a Pod has used the volume. The next record change stores this. */
   isUsed = false;
   log: (line: string) => void = () => undefined;
   answered: (node: SimNode, writer: Writer, answer: Answer) => void = () => undefined;
-  /** The data of a write is not needed any more. */
+  /** Called when the data of a write is no longer needed. */
   freed: (writer: Writer, request: number) => void = () => undefined;
   closed: (writer: Writer) => void = () => undefined;
-  /** The copy of this node is about to change its data. */
+  /** Called just before this node's copy changes its data. */
   writing: (name: string) => void = () => undefined;
-  /** The record has changed. */
+  /** Called when the record has changed. */
   changed: () => void = () => undefined;
   readonly #prng: Prng;
   readonly #safeguards: Safeguards;
@@ -98,7 +99,7 @@ export class SimVolume extends Stage {
     return new VolumeDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
   }
 
-  /** False if the node keeps a writer of this generation from its copy. */
+  /** Returns false if the node denies a writer of this generation access to its copy. */
   protected admits(_name: string, _generation: number): boolean {
     return true;
   }
@@ -138,8 +139,8 @@ export class SimVolume extends Stage {
   }
 
   /**
-   * The files of a copy may go without a loss if another one has everything, and no writer still believes in this one: with a second fault
-   * within seconds the volume would be lost by right.
+   * Returns true if a copy's files can be removed without data loss: another copy has everything, and no writer still
+   * counts on this one. Otherwise a second fault within seconds could legitimately lose the volume.
    */
   isSpare(name: string): boolean {
     const { process, endedMs } = this.nodes.get(name)!;
@@ -173,7 +174,7 @@ export class SimVolume extends Stage {
     });
   }
 
-  /** Gives the writer of this process something, and carries out what comes of it. */
+  /** Passes an input to this process's writer and carries out the resulting work. */
   act(node: SimNode, process: Process, input: (writer: Writer, nowMs: number) => void): void {
     const { writer, clock } = process;
     if (writer === undefined) return;
@@ -197,7 +198,7 @@ export class SimVolume extends Stage {
     process.clock.after(TICK_MS, () => this.#tick(node, process, writer));
   }
 
-  /** The copy of this node reports to its writer what is damaged. */
+  /** Makes this node's copy report its damaged regions to the writer. */
   check(name: string): void {
     const { disk, process } = this.nodes.get(name)!;
     const link = [...this.#links].find((one) => one.to === process && one.isOpen);
@@ -208,7 +209,7 @@ export class SimVolume extends Stage {
 
   // ── the record ──────────────────────────────────────────────────────────────────────────────
 
-  /** A change by others than the writer. */
+  /** Changes the record on behalf of a party other than the writer. */
   edit(fields: Partial<WriterRecord>): void {
     this.change(this.record.revision!, { ...this.record, ...fields });
   }
@@ -273,7 +274,7 @@ export class SimVolume extends Stage {
     });
   }
 
-  /** Sends the answers of a copy, and gives its work to its disk. */
+  /** Sends a copy's responses, and submits its work to its disk. */
   #serve(link: Link): void {
     const { to, names } = link;
     const { disk } = this.nodes.get(names[1])!;
@@ -305,7 +306,10 @@ export class SimVolume extends Stage {
     }
   }
 
-  /** The error may never reach the writer, so the copy must return no data until a handshake has reported the loss. */
+  /**
+   * Checks that after a failed sync the copy returns no data until a handshake has reported the loss, because the error
+   * may never reach the writer.
+   */
   #checkAfterFailedSync({ to, names }: Link, message: FromCopy): void {
     if (message.type === 'welcome') to.hasFailedSync = false;
     const isRead = message.type === 'done' && message.data !== undefined && 'cells' in message.data;
@@ -336,7 +340,7 @@ export class SimVolume extends Stage {
       const queue = link.queues[way];
       if (queue.length === 0) return;
       if (!(way === 0 ? this.#isCut(writer, copy) : this.#isCut(copy, writer))) {
-        // All that has piled up comes in one packet.
+        // All queued messages arrive in one packet.
         for (const deliver of queue.splice(0)) deliver();
       } else if (this.world.nowMs() - sinceMs > LINK_ENDS_MS) this.#endLink(link);
       else this.world.after(50, () => this.#next(link, way, sinceMs));
@@ -347,7 +351,7 @@ export class SimVolume extends Stage {
     for (const link of this.#links) if (link.names.includes(name)) this.#endLink(link);
   }
 
-  /** Some of what is on the way still arrives, much later and in its order. The rest is lost. */
+  /** Closes a link. Some messages in flight still arrive, much later and in order; the rest are lost. */
   #endLink(link: Link): void {
     if (!link.isOpen) return;
     link.isOpen = false;

@@ -1,4 +1,6 @@
-/** Drills of what callers ask of a member: writes, reads of every freshness, and the limits of both. */
+/**
+ * Drills for the calls that clients make to a member: writes, reads at every consistency level, and the limits on both.
+ */
 import { isFault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
@@ -9,17 +11,17 @@ import { both, NetworkFaults } from '../network-faults.ts';
 import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
 
 const SHORT_DEADLINE_MS = 300;
-/** The time by which an answer may come after its deadline. */
+/** How long after its deadline a response may still arrive. */
 const LATE_MS = 100;
-/** A member without a leader notices a new call's deadline only when it wakes next. */
+/** The longest sleep of a leaderless member, which notices a new call's deadline only when it next wakes. */
 const SLEEP_MS_MAX = 1000;
-/** A former leader may still wait for its own writes: floors, and the end of leases. */
+/** The number of internal writes that a former leader may still have pending: compaction floors and lease expiries. */
 const OWN_CALLS_MAX = 2;
 const LEASE_TTL_MS = 1000;
 /** Long enough for an election, and for a member to give up waiting for one. */
 const ELECTION_MS_MAX = 7000;
 
-/** Many calls at once each get their own results, and any member can read them. */
+/** Checks that many concurrent calls each get their own result, and that any member can read the writes. */
 export async function serves(operator: Operator): Promise<void> {
   const { group, members } = operator;
   const writer = operator.pick(members);
@@ -71,7 +73,7 @@ export async function serves(operator: Operator): Promise<void> {
   operator.expect(ageMs !== undefined && ageMs < 2 * PROMPT_MS, `${reader} calls its state ${ageMs} ms old`);
 }
 
-/** A lease that nobody renews ends soon after its time, and not before. */
+/** Checks that a lease that is not renewed expires soon after its TTL, and not before. */
 export async function expiresLease(operator: Operator): Promise<void> {
   const { group } = operator;
   const { store } = operator.replica(operator.leader);
@@ -87,7 +89,7 @@ export async function expiresLease(operator: Operator): Promise<void> {
   operator.expect(lastedMs >= 0.99 * LEASE_TTL_MS, `a lease of ${LEASE_TTL_MS} ms ends after ${lastedMs} ms`);
 }
 
-/** What is too large or malformed is refused, and the member goes on. */
+/** Checks that oversized or malformed input is rejected and that the member keeps working. */
 export async function refusesBadInput(operator: Operator): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
@@ -106,7 +108,7 @@ export async function refusesBadInput(operator: Operator): Promise<void> {
   await operator.write(id);
 }
 
-/** Cuts a voter off until it knows no leader. Returns it, and the function that ends the cut. */
+/** Isolates a voter until it has no leader. Returns its id and a function that heals the cut. */
 async function cutOff(operator: Operator): Promise<{ id: string; heal: () => void }> {
   const { group } = operator;
   const id = operator.pick(operator.voters);
@@ -121,7 +123,10 @@ async function cutOff(operator: Operator): Promise<{ id: string; heal: () => voi
   return { id, heal };
 }
 
-/** A member without a quorum says so long before the deadline, serves stale reads, and disturbs nobody when it is back. */
+/**
+ * Checks that a member without a quorum fails calls long before their deadline, serves stale reads, and does not
+ * disrupt the group when it returns.
+ */
 export async function isCutOff(operator: Operator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
@@ -162,7 +167,10 @@ export async function isCutOff(operator: Operator): Promise<void> {
   operator.expect(operator.replica(id).store.get('drill/lost') === undefined, 'a write that was refused has happened');
 }
 
-/** The calls that wait at a member are bounded. Small writes pass while large ones fill the queue. */
+/**
+ * Checks that the calls queued at a member are bounded, and that small writes are accepted while large ones fill the
+ * queue.
+ */
 export async function isOverloaded(operator: Operator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { id, heal } = await cutOff(operator);

@@ -1,6 +1,7 @@
 /**
- * Drills: what callers and operators do to a group whose faults have ended. During faults any call may fail, so a replica that refuses
- * or delays too much breaks no guarantee. Here each call has one right answer, and a time for it.
+ * Drills: scripted client and operator actions against a Raft group whose faults have ended. During faults any call may
+ * fail, so a replica that rejects or delays too much violates no guarantee. In a drill, each call has exactly one
+ * correct response and a time limit.
  * Read next: operator.ts; calls.ts, members.ts and upkeep.ts (the drills).
  */
 import type { SimGroup } from '../group.ts';
@@ -39,11 +40,13 @@ const DRILLS = {
 export type Drill = keyof typeof DRILLS;
 export const DRILL_NAMES = Object.keys(DRILLS) as readonly Drill[];
 
-/** Long enough for the timeouts that faults have stretched to matter no more. */
+/**
+ * The wait for the group to converge. It is long enough for timeouts that faults have increased to have no more effect.
+ */
 const LEVEL_MS = 30_000;
 const SETTLE_MS = 300;
 
-/** Part of a story. `seed` draws the members and sizes. */
+/** Runs one drill as part of a scenario. Members and sizes are drawn from `seed`. */
 export async function drill(group: SimGroup, name: Drill, seed: number): Promise<void> {
   const operator = new Operator(group, seed);
   group.boundEvents(false);

@@ -1,11 +1,16 @@
-/** Drills of what an operator does to a group: transfers, clean stops, changes of members and of the command version. */
+/**
+ * Drills for operator actions: leadership transfers, graceful stops, membership changes and command version changes.
+ */
 import { addressOf } from '../group.ts';
 import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
 
 /** Long enough for a new member to start, and to get a snapshot. */
 const CATCH_UP_MS = 8000;
 
-/** The named voter leads at once, no write fails meanwhile, and both members tell their controllers. */
+/**
+ * Checks that the chosen voter becomes leader immediately, that no write fails meanwhile, and that both members notify
+ * their controllers.
+ */
 export async function transfers(operator: Operator): Promise<void> {
   const { group, leader, followers } = operator;
   if (followers.length === 0) {
@@ -36,7 +41,10 @@ export async function transfers(operator: Operator): Promise<void> {
   operator.expect(told.join() === wanted.join(), `a transfer is announced as ${told.join()}, not as ${wanted.join()}`);
 }
 
-/** When a stop has ended, another member leads, and the stopped one refuses everything and has left nobody waiting. */
+/**
+ * Checks that after a graceful stop another member leads, and that the stopped member rejects every call and leaves
+ * none pending.
+ */
 export async function stops(operator: Operator): Promise<void> {
   const { group, voters } = operator;
   const id = operator.prng.chance(0.7) ? operator.leader : operator.pick(operator.members);
@@ -60,7 +68,10 @@ export async function stops(operator: Operator): Promise<void> {
   await operator.level(CATCH_UP_MS);
 }
 
-/** A node joins, votes and leaves. Each change is in force when it is reported as done, and a wrong one is refused. */
+/**
+ * Checks that a node can join, become a voter and leave. Each change must be in effect when it is reported as done, and
+ * invalid changes must be rejected.
+ */
 export async function changesMembers(operator: Operator): Promise<void> {
   const { group, leader } = operator;
   const id = `n${group.nodes.size + 1}`;
@@ -99,7 +110,10 @@ export async function changesMembers(operator: Operator): Promise<void> {
   Object.assign(node, { retired: true, raft: undefined });
 }
 
-/** A lowered version stays down and refuses what needs a higher one, until it is raised again. */
+/**
+ * Checks that a lowered command version stays lowered and rejects commands that need a higher one, until it is raised
+ * again.
+ */
 export async function changesVersion(operator: Operator): Promise<void> {
   const { group, leader } = operator;
   const { store, members } = operator.replica(leader);

@@ -1,4 +1,4 @@
-/** Makes single calls to the members of a group without faults, and reports every answer that is not the expected one. */
+/** Makes individual calls to the members of a fault-free group, and reports every unexpected response. */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -7,7 +7,7 @@ import type { Prng } from '../../random.ts';
 import { textOf } from '../clients.ts';
 import type { SimGroup } from '../group.ts';
 
-/** A group without faults answers within this time, also with the slowest disks that seeds draw. */
+/** The time within which a fault-free group must respond, even with the slowest disks that a seed can draw. */
 export const PROMPT_MS = 600;
 export const deadlineMs = 20_000;
 
@@ -55,27 +55,27 @@ export class Operator {
     if (!holds) this.group.report({ kind: 'answer', message });
   }
 
-  /** A put of a text that no other transaction writes. */
+  /** Builds a put of a text that no other transaction writes. */
   put(key: string, padBytes = 0): Transaction {
     this.#writes += 1;
     return { conditions: [], operations: [{ type: 'put', key, ...textOf(`${this.#name}-${this.#writes}`, padBytes) }] };
   }
 
-  /** Makes the call in a turn of that member. */
+  /** Starts the call in an event-loop turn of the given member. */
   begin<T>(id: NodeId, call: (replica: Replica) => Promise<T>): Promise<T> {
     const replica = this.replica(id);
     const { clock } = this.group.nodes.get(id)!.process!;
     const begun = new Promise<T>((resolve) => void clock.after(0, () => resolve(call(replica))));
-    begun.catch(() => undefined); // The caller awaits it later.
+    begun.catch(() => undefined); // The caller awaits `begun` later and handles the error then.
     return begun;
   }
 
-  /** The call must succeed in time. */
+  /** Makes a call that must succeed within `withinMs`. */
   call<T>(id: NodeId, what: string, call: (replica: Replica) => Promise<T>, withinMs = PROMPT_MS): Promise<T> {
     return this.group.settled(`${what} at ${id}`, this.begin(id, call), withinMs);
   }
 
-  /** The call must fail with this code in time. */
+  /** Makes a call that must fail with `code` within the time limit. */
   async refused(
     id: NodeId,
     code: string,
@@ -91,7 +91,7 @@ export class Operator {
     this.expect(found === code, `${id} answers with ${found}, not with ${code}`);
   }
 
-  /** Returns the revision. */
+  /** Writes a transaction and returns its revision. */
   async write(id: NodeId, transaction = this.put('drill/any'), withinMs = PROMPT_MS): Promise<number> {
     const [result] = await this.call(
       id,
@@ -103,7 +103,7 @@ export class Operator {
     return result?.ok === true ? result.revisions[0]! : 0;
   }
 
-  /** Waits until every member runs, follows one leader and has all it has, without an alarm. */
+  /** Waits until every member is running, follows the same leader, has caught up with it, and has no alarm. */
   level(withinMs: number): Promise<void> {
     const isLevel = (): boolean => {
       const leader = this.group.leader()?.process.replica.raft;

@@ -1,17 +1,23 @@
-/** Drills of what a group does by itself: it rests, gives up history, outlasts a full disk, and replaces a damaged state. */
+/**
+ * Drills for a group's automatic behaviour: idling, compacting history, surviving a full disk, and replacing a
+ * corrupted state.
+ */
 import { DEFAULT_SETTINGS, SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
 import { readText } from '../clients.ts';
 import { NetworkFaults } from '../network-faults.ts';
 import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
 
 const IDLE_MS = 3000;
-/** Heartbeats and their answers, and as many again for checkpoints and compactions. */
+/** The message budget per heartbeat: the heartbeat and its reply, and as many again for checkpoints and compactions. */
 const MESSAGES_PER_HEARTBEAT = 4;
 const RECOVERY_MS = 10_000;
 
 const settingsOf = ({ group }: Operator): typeof DEFAULT_SETTINGS => ({ ...DEFAULT_SETTINGS, ...group.knobs.replica });
 
-/** An idle group keeps its leader, sends little, warns of nothing, and all members report the same. */
+/**
+ * Checks that an idle group keeps its leader, sends few messages and logs no warnings, and that all members report the
+ * same status.
+ */
 export async function rests(operator: Operator): Promise<void> {
   const { group, members, leader } = operator;
   const before = { status: operator.replica(leader).members.status(), sent: group.network.delivered };
@@ -50,7 +56,10 @@ export async function rests(operator: Operator): Promise<void> {
   );
 }
 
-/** History is kept for its time and then given up. A watch of a kind without writes loses nothing by that. */
+/**
+ * Checks that history is retained for the configured time and then compacted, and that a watch of a kind without writes
+ * is unaffected.
+ */
 export async function compacts(operator: Operator): Promise<void> {
   const { group, leader } = operator;
   const { retainMs, compactionIntervalMs } = settingsOf(operator);
@@ -69,7 +78,7 @@ export async function compacts(operator: Operator): Promise<void> {
     .cancel();
 }
 
-/** After a purge no file of the member has a value that was replaced and compacted before. */
+/** Checks that after a purge, no file of the member contains a value that was previously replaced and compacted. */
 export async function purges(operator: Operator): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
@@ -96,7 +105,10 @@ export async function purges(operator: Operator): Promise<void> {
   operator.expect(holder === undefined, `after a purge ${holder} of ${id} still has a replaced value`);
 }
 
-/** The others go on without a member whose disk is full. It says why it stalls, and resumes when there is space. */
+/**
+ * Checks that the group continues without a member whose disk is full, and that the member reports why it stalls and
+ * resumes when there is space.
+ */
 export async function fillsDisk(operator: Operator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
@@ -105,7 +117,7 @@ export async function fillsDisk(operator: Operator): Promise<void> {
   const { faults } = group.nodes.get(id)!.process!.disk;
   const replica = operator.replica(id);
   faults.full = true;
-  // No spare file can take an entry that is larger than a segment.
+  // An entry larger than a segment does not fit into any preallocated spare file.
   for (const padBytes of [group.knobs.walSegmentBytes, 0, 0])
     await operator.write(writer, operator.put('drill/filling', padBytes), RECOVERY_MS);
   const isStalled = (): boolean => replica.members.status().stalled?.startsWith('DISK_FULL') === true;
@@ -122,7 +134,10 @@ export async function fillsDisk(operator: Operator): Promise<void> {
   await operator.write(id, undefined, RECOVERY_MS);
 }
 
-/** A value that memory has changed is found by a comparison or by the next snapshot, and replaced from another voter. */
+/**
+ * Checks that a value corrupted in memory is detected by a state comparison or by the next snapshot, and is replaced
+ * from another voter.
+ */
 export async function replacesRottenState(operator: Operator): Promise<void> {
   const { group } = operator;
   const id = operator.pick(operator.members);
@@ -151,7 +166,7 @@ export async function replacesRottenState(operator: Operator): Promise<void> {
   operator.expect(valueAt() === value, `a restart of ${id} brings back the value that its memory had changed`);
 }
 
-/** A follower that has missed the last entries gets them without another write. */
+/** Checks that a follower that missed the last entries receives them without a further write. */
 export async function repeatsLostEntries(operator: Operator): Promise<void> {
   const { group, leader, followers } = operator;
   if (followers.length < 2) return;
@@ -161,7 +176,10 @@ export async function repeatsLostEntries(operator: Operator): Promise<void> {
   await operator.level(PROMPT_MS);
 }
 
-/** A member whose disk fails ends, so that its supervisor starts it again. It does not take its state for damaged. */
+/**
+ * Checks that a member whose disk fails exits, so that its supervisor restarts it, and that it does not treat its state
+ * as corrupted.
+ */
 export async function endsWithItsDisk(operator: Operator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
@@ -174,7 +192,7 @@ export async function endsWithItsDisk(operator: Operator): Promise<void> {
   await group.pass(operator.prng.below(40) * group.knobs.syncMs);
   const faults = [{ failOpens: Infinity }, { failWrites: Infinity }, { failSyncs: Infinity }, { readOnly: true }];
   Object.assign(process.disk.faults, operator.pick(faults));
-  void purging.then(() => state.purge()).catch(() => undefined); // The member fails with its disk.
+  void purging.then(() => state.purge()).catch(() => undefined); // The purge is expected to fail along with the disk.
   for (let waitedMs = 0; waitedMs < RECOVERY_MS && !process.dead; waitedMs += PROMPT_MS) {
     await operator.write(writer, undefined, RECOVERY_MS);
     await group.pass(PROMPT_MS, () => process.dead);

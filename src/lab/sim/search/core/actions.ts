@@ -1,4 +1,4 @@
-/** Says which actions a setup allows a member in its present state. */
+/** Determines which actions a setup allows for a member in its current state. */
 import type { History } from './history.ts';
 import type { View } from './member.ts';
 import type { Action, CoreSetup, Feature } from './setup.ts';
@@ -6,8 +6,8 @@ import type { Action, CoreSetup, Feature } from './setup.ts';
 export type Kind = Action['do'];
 
 /**
- * The feature that each kind of action needs, and how often a walk takes it. Disks and snapshots advance like messages, and
- * have no weight.
+ * For each kind of action: the feature that it needs, and its weight in a random walk. Disk and snapshot steps advance
+ * like messages, so they have no weight.
  */
 export const KINDS: Readonly<Record<Kind, { needs?: Feature; weight: number }>> = {
   'time-out': { weight: 1 },
@@ -70,13 +70,16 @@ export function isPossible(kind: Kind, view: View, setup: CoreSetup, history: Hi
   }
 }
 
-/** The reads of one process. */
+/** The maximum number of reads per process. */
 const READS_MAX = 2;
 
-/** The losses that the manual excuses are left out (docs/repair.md): a second one, that of an only voter, and one on the older release. */
+/**
+ * Returns true if the member may lose its last write. The losses that the manual documents as unprotected are excluded
+ * (docs/repair.md): a second loss, a loss by the only voter, and a loss on the older release.
+ */
 function mayLoseWrite({ id, log }: View, { older }: CoreSetup, history: History): boolean {
   return !history.hasLostWrite && !older.includes(id) && !log.some((name) => ONE_VOTER.test(name));
 }
 
-/** The name of a configuration in which one member decides alone. */
+/** Matches the entry name of a configuration with a single voter. */
 const ONE_VOTER = /\{\d[+}]/;

@@ -1,4 +1,4 @@
-/** Builds the members of a setup: their first disks, and the configuration of their cores. */
+/** Builds the members of a setup: their initial disks, and the configuration of their Raft cores. */
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { RaftConfig, RaftMutation, RaftOptions, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
@@ -14,7 +14,10 @@ export interface CoreCode {
   OlderRaft?: (new (options: RaftOptions) => Raft) | undefined;
 }
 
-/** How the last release differs. It also has the rule `completes`, and its answers to an inquiry name no voters. */
+/**
+ * The mutations that make this core behave like the previous release. That release also has the rule `completes`, and
+ * its replies to an inquiry name no voters.
+ */
 const LAST_RELEASE: readonly RaftMutation[] = [
   'cut-raises-term',
   'candidate-takes-own-term',
@@ -27,9 +30,15 @@ const LAST_RELEASE: readonly RaftMutation[] = [
 ];
 
 const ELECTION_TICKS = 6;
-/** Without a common clock a leader counts as live until a step says otherwise, and each timer fires after one tick. */
+/**
+ * A timeout that never expires by itself. Without a common clock, a leader counts as live until a step says otherwise,
+ * and each timer fires after one tick.
+ */
 const NEVER_TICKS = 1_000_000;
-/** A core asks for larger random numbers only to distinguish its processes. */
+/**
+ * The largest random bound that is treated as a wait. A core requests larger random numbers only to distinguish its
+ * processes.
+ */
 const WAIT_TICKS_MAX = 100_000;
 
 export function blueprintsOf(setup: CoreSetup, code: CoreCode, mark: (name: string) => void): Blueprint[] {
@@ -71,7 +80,7 @@ function configOf({ features }: CoreSetup, code: CoreCode, isOlder: boolean): Ra
     electionTimeoutTicks: hasClock ? ELECTION_TICKS : NEVER_TICKS,
     ...(hasClock ? { restingHeartbeatTicks: 2 } : {}),
     ...(features.includes('leases') && hasClock ? { readMode: 'lease', leaseMs: ELECTION_TICKS - 1 } : {}),
-    // Even an empty entry is too much for a second one.
+    // A negative byte limit means that a message never has room for a second entry, even an empty one.
     ...(features.includes('small messages') ? { appendBytesMax: -1, inflightMessagesMax: 2 } : {}),
     rules,
     mutations: new Set(isOlder ? (code.OlderRaft === undefined ? LAST_RELEASE : []) : code.mutations),

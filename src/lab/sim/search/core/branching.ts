@@ -1,7 +1,8 @@
 /**
- * The world `core` for the exhaustive search. A core cannot be copied, so each state of a member gets a fingerprint, and what it does on an
- * input is computed once, by playing its inputs again. A state of the group then only combines numbers. A message stays under way forever
- * and may arrive at any time, often or never. There is no clock: any timer may fire at any moment.
+ * The `core` world for the exhaustive search. A Raft core cannot be copied, so each member state gets a fingerprint,
+ * and its reaction to an input is computed once, by replaying the member's inputs. A group state is then just a
+ * combination of state numbers. A message stays in flight forever and may arrive at any time, repeatedly or never.
+ * There is no clock: any timer may fire at any moment.
  */
 import type { Core } from '#src/consensus/raft/core.ts';
 import type { Entry } from '#src/consensus/raft/types.ts';
@@ -14,7 +15,10 @@ import type { CoreLetter } from './letters.ts';
 import { Member, type Blueprint, type Effect, type Input, type View } from './member.ts';
 import { idsOf, type Action, type CoreSetup, type CoreStep } from './setup.ts';
 
-/** Bounds of a member besides those of the setup: writes that wait, times that a leader restarts sending to a member, rounds of a doubt. */
+/**
+ * Per-member bounds in addition to those of the setup: pending writes, times that a leader restarts replication to a
+ * member, and inquiry rounds about a possibly lost write.
+ */
 const WRITES_MAX = 2;
 const GENERATION_MAX = 2;
 const INQUIRIES_MAX = 2;
@@ -23,9 +27,9 @@ const INQUIRIES_MAX = 2;
 interface Event {
   readonly step: CoreStep;
   readonly input: Input;
-  /** The member, by its place. */
+  /** The index of the member. */
   readonly at: number;
-  /** Of a message: its bit in `options`. */
+  /** For a message, its bit in `options`. */
   readonly bit: bigint;
 }
 
@@ -44,7 +48,7 @@ const shown = (value: unknown): string =>
     return one instanceof Map || one instanceof Set ? [...one].map(shown).sort() : one;
   });
 
-/** All states of members and all events that a search has met. */
+/** All member states and events that the search has encountered. */
 class Tables {
   readonly setup: CoreSetup;
   readonly actions: Event[];
@@ -113,7 +117,10 @@ class Tables {
   }
 }
 
-/** Everything of a core but its clocks. The private lists of its reads are left out, so no small setup has reads. */
+/**
+ * Returns all of a core's state except its clocks. Its private lists of reads are also omitted, so no small setup
+ * includes reads.
+ */
 function fingerprintOf(core: Core): unknown[] {
   const { role, currentTerm, votedFor, leader, commitIndex, appliedIndex, transferee, log, tick } = core;
   const election = role === 'candidate' || role === 'preCandidate' ? [core.votes, core.campaignTransfer] : undefined;
@@ -137,7 +144,10 @@ function actionsOf(kind: Kind, on: string, ids: readonly string[]): Action[] {
     .map((voters) => ({ do: kind, on, change: { type: 'setVoters', voters } }));
 }
 
-/** An answer of an older term has no effect any more. A member comes back from a crash with at least the term on its disk. */
+/**
+ * Returns true for a reply from an older term, which can no longer have any effect: even after a crash, a member has at
+ * least the term on its disk.
+ */
 function isIgnored({ input, at }: Event, views: readonly View[]): boolean {
   if (input.do !== 'receive' || !input.letter.type.endsWith('Reply')) return false;
   return input.letter.message.term < (views[at]!.disk.hardState?.currentTerm ?? 0);
@@ -189,7 +199,7 @@ class GroupState implements Branching<CoreStep> {
     const history = this.#history.copy();
     const views = locals.map(({ view }) => view);
     const broken = history.judge(event.input, from.view, effect, views);
-    // The step that leaves the bounds is checked, too: a second leader has one more entry.
+    // A step that exceeds the bounds is still checked, because a second leader adds one more entry.
     if (to.isOutside && broken === undefined) return undefined;
     const letters = [...this.#letters, ...new Set(fresh)].filter((letter) => !isIgnored(letter, views));
     const bits = letters.reduce((all, { bit }) => all | bit, 0n);

@@ -1,6 +1,6 @@
 /**
- * What a member of the world `core` has on its disk, as a value, and what the ways in which a disk fails leave of it. The bytes of the real
- * log are in the world `replicas`.
+ * The disk of a member in the `core` world, as an immutable value, and what each kind of disk failure leaves of it. The
+ * bytes of the real log are tested in the `replicas` world.
  */
 import { decodeConfiguration, isJoint } from '#src/consensus/raft/configuration.ts';
 import { endsBefore } from '#src/consensus/raft/doubt.ts';
@@ -23,7 +23,10 @@ export interface Disk {
 const names = new WeakMap<Entry, string>();
 const decoder = new TextDecoder();
 
-/** The term and the content of an entry: `2` is a no-op, `2a` a command, `2{123&124}` a joint configuration, `2{12+3}` one with a learner. */
+/**
+ * Returns a short name made of an entry's term and content: `2` is a no-op, `2a` a command, `2{123&124}` a joint
+ * configuration, and `2{12+3}` a configuration with a learner.
+ */
 export function nameOf(entry: Entry): string {
   let name = names.get(entry);
   if (name === undefined) names.set(entry, (name = `${entry.term}${contentOf(entry)}`));
@@ -63,7 +66,10 @@ export function withSnapshot(disk: Disk, snapshot: SnapshotMeta, prefix: readonl
   return { ...disk, snapshot, prefix, entries: fits ? disk.entries.filter(({ index }) => index > snapshot.index) : [] };
 }
 
-/** A batch up to this entry is not whole. Its front says how far it went. */
+/**
+ * Returns the disk after a batch that ends at this entry was torn. The start of the batch still shows how far it
+ * reached.
+ */
 export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
   const isNews = (than: EntryId | undefined): boolean =>
     than === undefined || endsBefore({ index, term }, { lastLogIndex: than.index, lastLogTerm: than.term });
@@ -73,8 +79,8 @@ export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
 }
 
 /**
- * Returns true if the front of this batch shows all that was promised with it. It does not if the batch has a term or a vote that is
- * newer than its last entry: the loss of such a batch can go unnoticed (docs/repair.md).
+ * Returns true if the start of a batch reveals everything that was promised with it. It does not if the batch holds a
+ * term or vote that is newer than its last entry; the loss of such a batch can go unnoticed (docs/repair.md).
  */
 export function showsItsLoss(before: Disk, after: Disk, last: EntryId): boolean {
   const old = before.hardState;
@@ -82,7 +88,7 @@ export function showsItsLoss(before: Disk, after: Disk, last: EntryId): boolean 
   return now?.currentTerm === last.term || (old?.currentTerm === now?.currentTerm && old?.votedFor === now?.votedFor);
 }
 
-/** The last entries are damaged. Term and vote are kept twice, and stay. */
+/** Returns the disk with its last `count` entries damaged. The term and vote survive, because they are stored twice. */
 export function damaged(disk: Disk, count: number): Disk {
   return {
     ...disk,

@@ -1,4 +1,4 @@
-/** What the walk, the sketch and the healing see of a run of the world `core`. */
+/** The view of a `core` run that is shared by the random walk, the state sketch and the liveness check. */
 import type { Message, NodeId } from '#src/consensus/raft/types.ts';
 import type { Mail } from '../mail.ts';
 import type { Broken } from '../world.ts';

@@ -1,4 +1,7 @@
-/** Checks liveness in the world `core`: when nothing fails any more, a leader is elected and every member learns all that it commits. */
+/**
+ * Checks liveness in the `core` world: once the faults end, a leader must be elected, and every member must learn
+ * everything that it commits.
+ */
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 import { endsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
@@ -9,18 +12,24 @@ import type { View } from './member.ts';
 import type { CoreSetup, Healing } from './setup.ts';
 import { voterSetsOf } from './disk.ts';
 
-/** In a round one timer fires, or one tick of the common clock passes, and then all messages arrive. */
+/**
+ * The maximum number of rounds. In each round one timer fires, or one tick of the common clock passes, and then all
+ * messages are delivered.
+ */
 const ROUNDS_MAX = 400;
 const DELIVERIES_MAX = 2000;
 
-/** The conditions that held at the end of a healing, and what it found. */
+/** The conditions that held at the end of a liveness check, and the violation that it found, if any. */
 export interface Healed {
   hub: NodeId | undefined;
   down: readonly NodeId[];
   broken: Broken | undefined;
 }
 
-/** With a `hub` only the links to that member work, which the rule `completes` promises to survive. */
+/**
+ * Ends all faults and checks that the group recovers. With a `hub`, only the links to that member work, which the rule
+ * `completes` must tolerate.
+ */
 export function heal(group: Group, wanted: Healing): Healed {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
   let down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
@@ -38,31 +47,33 @@ export function heal(group: Group, wanted: Healing): Healed {
     if (round === ROUNDS_MAX / 2 && down.length > 0 && !mayStayDown(group, down)) down = [];
     if (!settle(group, passes) && !repeatsProbes(group) && !repeatsBatches(group))
       return ended(`the members still talk after ${DELIVERIES_MAX} messages`);
-    // Another leader would reach only the hub.
+    // Make any other leader step down, because it could reach only the hub.
     for (const { id, role } of running())
       if (role === 'leader' && hub !== undefined && id !== hub) group.give(id, { do: 'step-down', on: id });
     const views = running();
     const leaders = views.filter(({ role }) => role === 'leader');
     if (leaders.some((leader) => isLevel(leader, views))) return ended();
     if (group.passTick()) for (const { id } of views) group.give(id, { do: 'tick', on: id });
-    // Each campaigns twice, as random timeouts let it sooner or later: at first a candidate may only learn that its term is behind.
+    // Each member campaigns twice, as random timeouts would eventually allow, because in its first attempt a candidate
+    // may only learn that its term is behind.
     else if (leaders.length === 0) elect(group, hub ?? views[(round >> 1) % views.length]!.id);
     for (const { id: on } of leaders) {
-      // Snapshots that got no answer are given up.
+      // Abandon the snapshot transfers that got no response.
       for (const { id: to } of round % 4 === 3 ? views : []) group.give(on, { do: 'lose-link', on, to });
       if (group.views.find(({ id }) => id === on)?.role === 'leader') group.give(on, { do: 'tick', on });
     }
   }
   const { views } = group;
-  // A member that knows of lost entries votes only for a log that surely has them. There may be none (docs/repair.md).
+  // A member that knows it has lost entries votes only for a log that certainly has them, and there may be no such log
+  // (docs/repair.md).
   if (views.some(({ impaired }) => impaired) && !views.some(({ role }) => role === 'leader')) return ended();
   if (waitsOutDoubt(views)) return ended();
   return ended(`after ${ROUNDS_MAX} rounds no leader has brought all members to its commit index`);
 }
 
 /**
- * Only former voters have the end of a write that is in doubt. They never campaign and never report a shorter log, so the doubt lasts until
- * its time is over (docs/repair.md), which it never is here.
+ * Returns true if only former voters have the end of a write that is in doubt. They never campaign and never report a
+ * shorter log, so the doubt lasts until it times out (docs/repair.md), which never happens in this world.
  */
 function waitsOutDoubt(views: readonly View[]): boolean {
   return views.some(({ doubt }) => {
@@ -77,20 +88,29 @@ function waitsOutDoubt(views: readonly View[]): boolean {
   });
 }
 
-/** A leader of the last release repeats its probe of a member that has lost entries, without a pause, until its next heartbeat. */
+/**
+ * Detects a known loop: a leader of the previous release keeps probing a member that has lost entries, without a pause,
+ * until its next heartbeat.
+ */
 function repeatsProbes({ views, setup }: Group): boolean {
   const isLedByOlder = views.some(({ id, role }) => role === 'leader' && setup.older.includes(id));
   return isLedByOlder && views.some(({ lost }) => lost.length > 0);
 }
 
-/** One member of the last release sends another the same missing entries again and again, until a leader is elected. */
+/**
+ * Detects a known loop: one member of the previous release keeps sending another the same missing entries until a
+ * leader is elected.
+ */
 function repeatsBatches({ mail: { pending }, setup: { older } }: Group): boolean {
   return pending.some(
     ({ from, to, type }) => (type === 'missing' || type === 'vote') && older.includes(from) && older.includes(to),
   );
 }
 
-/** The promise holds for a voter of a fixed group whose members are whole and still have all entries in their logs. */
+/**
+ * Returns true if the hub guarantee applies: the hub is a voter in a fixed group whose members are undamaged and still
+ * have all entries in their logs.
+ */
 function mayBeHub({ views, setup }: Group, hub: NodeId): boolean {
   const isPlain = ({ impaired, doubt, disk }: View): boolean => !impaired && doubt === undefined && !disk.snapshot;
   return allowsHub(setup) && views.every(isPlain) && views.some(({ id }) => id === hub);
@@ -102,7 +122,8 @@ export function allowsHub({ features }: CoreSetup): boolean {
 
 /** Members may stay down if no disk has lost anything, and the others are a majority of every set of voters that any log names. */
 function mayStayDown({ views, setup, history }: Group, down: readonly NodeId[]): boolean {
-  // A leader of the last release may leave a learner with an entry of a term in which nothing was committed (docs/repair.md).
+  // A leader of the previous release may leave a learner with an entry of a term in which nothing was committed
+  // (docs/repair.md).
   const isAhead = ({ id, log, configuration }: View): boolean => {
     const term = Number.parseInt(log.at(-1) ?? '0', 10);
     return (
@@ -122,7 +143,7 @@ function elect(group: Group, candidate: NodeId): void {
   group.give(candidate, { do: 'time-out', on: candidate });
 }
 
-/** Finishes all writes and delivers all messages, in order. False: they have no end. */
+/** Completes all writes and delivers all messages, in order. Returns false if they never end. */
 function settle(group: Group, passes: (letter: Letter) => boolean): boolean {
   const { views, mail } = group;
   for (let count = 0; count < DELIVERIES_MAX; count += 1) {

@@ -1,4 +1,7 @@
-/** Remembers what the members of the world `core` have shown, and checks the guarantees of Raft (figure 3 of the paper) after each step. */
+/**
+ * Records what the members of the `core` world have done, and checks Raft's guarantees (figure 3 of the paper) after
+ * each step.
+ */
 import { hasQuorum, isJoint } from '#src/consensus/raft/configuration.ts';
 import { endsBefore } from '#src/consensus/raft/doubt.ts';
 import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
@@ -10,16 +13,16 @@ import type { CoreSetup } from './setup.ts';
 
 const broken = (rule: string, message: string): Broken => ({ rule, message });
 
-/** Its lists are replaced and never changed, so a copy is cheap. */
+/** The history of a run. Its lists are replaced rather than mutated, so copying it is cheap. */
 export class History {
   /** The leader of each term. */
   leaders: readonly (NodeId | undefined)[] = [];
   /** The names of the committed entries, and the terms in which they were committed. */
   committed: readonly string[] = [];
   committedIn: readonly number[] = [];
-  /** The reads that wait, each with the number of entries that were committed when it began. */
+  /** The pending reads, each with the number of entries that were committed when it began. */
   reads: readonly { on: NodeId; id: number; least: number }[] = [];
-  /** The votes that have left their voters. */
+  /** The votes that have been sent. */
   votes: readonly { voter: NodeId; term: number; candidate: NodeId }[] = [];
   /** The configurations under which the newest entry was committed. */
   deciders: readonly Configuration[] = [];
@@ -36,7 +39,7 @@ export class History {
     return Object.assign(new History(this.#setup), this);
   }
 
-  /** `views` has the member's new view already. */
+  /** Checks the invariants after one step. `views` already contains the member's new view. */
   judge(input: Input, before: View, effect: Effect, views: readonly View[]): Broken | undefined {
     const { view } = effect;
     const { committed } = this;
@@ -73,7 +76,10 @@ export class History {
     return undefined;
   }
 
-  /** A new term deposes the leader, so only an election may begin one. Between two members of the last release `missing` does so, too. */
+  /**
+   * Checks that only an election begins a new term, because a new term deposes the leader. Between two members of the
+   * previous release, a `missing` message may do so too.
+   */
   #newTerm({ id, term, votedFor }: View): Broken | undefined {
     if (term <= this.termMax) return undefined;
     this.termMax = term;
@@ -107,12 +113,12 @@ export class History {
     if (commit === known) return undefined;
     this.committed = log.slice(0, commit);
     this.committedIn = this.committed.map((_, at) => this.committedIn[at] ?? (at === 0 ? 1 : term));
-    // The step may have appended a configuration behind the one that decided.
+    // Keep both, because the step may have appended a configuration after the one under which the entry was committed.
     this.deciders = [before.configuration, view.configuration];
     return undefined;
   }
 
-  /** The newest committed entry, and so every one, stays with a quorum. */
+  /** Checks that a quorum still holds the newest committed entry, and therefore every committed entry. */
   #durable(views: readonly View[]): Broken | undefined {
     const { committed } = this;
     const index = committed.length;
@@ -156,8 +162,9 @@ export class History {
 }
 
 /**
- * A member keeps an entry that is on its disk. The only excuse for one that is not: its disk has lost this very entry, and its note of
- * damage or doubt reaches that far, or it has the entry in memory again.
+ * Returns true if a member counts as holding an entry. Normally the entry must be on its disk. The only exception is
+ * that the disk has lost exactly this entry, and either the member's record of damage or doubt covers it or the entry
+ * is in memory again.
  */
 function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, name: string): boolean {
   if (nameAt(disk, index) === name) return true;
@@ -167,7 +174,9 @@ function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, n
   return doubt !== undefined && !endsBefore(entry, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
 }
 
-/** A leader commits a joint configuration with a majority of the old voters and one of the new (Raft §6). */
+/**
+ * Checks that a leader commits a joint configuration only with majorities of both the old and the new voters (Raft §6).
+ */
 function bothMajorities(before: View, { id, commit }: View, views: readonly View[]): Broken | undefined {
   if (before.role !== 'leader' || commit === before.commit || !isJoint(before.configuration)) return undefined;
   const index = before.log.findLastIndex((name) => name.includes('&')) + 1;
@@ -179,7 +188,7 @@ function bothMajorities(before: View, { id, commit }: View, views: readonly View
   return broken('Durability', `${id} commits the joint configuration ${name} without both majorities`);
 }
 
-/** A copy of a removed member's disk could vote a second time. */
+/** Checks that a removed member is never added again, because a copy of its disk could vote a second time. */
 function removedStayOut(before: View, { id, role, configuration }: View): Broken | undefined {
   if (role !== 'leader' || configuration === before.configuration) return undefined;
   const back = configuration.learners.find((one) => before.configuration.removed?.includes(one));

@@ -12,7 +12,10 @@ export function letterOf(from: NodeId, to: NodeId, message: Message | Offer): Co
   return { from, to, type: message.type, id: id >>> 2, message };
 }
 
-/** A loop over the fields of any message would take a third of the search's time. */
+/**
+ * Lists the fields to hash for each message type. A generic loop over the fields would take a third of the search's
+ * time.
+ */
 function fieldsOf(one: Message | Offer): (number | boolean | undefined)[] {
   switch (one.type) {
     case 'vote':

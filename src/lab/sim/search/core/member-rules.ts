@@ -1,12 +1,15 @@
 /**
- * The rules that one member of the world `core` can break in one step. They are the lemmas of the safety argument, so a mistake shows here
- * many steps before it costs an entry.
+ * The rules that one member of the `core` world can break in one step. They are the lemmas of the safety argument, so a
+ * bug shows up here many steps before it loses an entry.
  */
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
 import { isRestart, type Effect, type Input, type View } from './member.ts';
 
-/** `isOlder`: the member runs the last release, whose lost writes the manual excuses (docs/repair.md). */
+/**
+ * Returns the first rule that the step broke, if any. `isOlder` is true if the member runs the previous release, whose
+ * lost writes are a documented limit (docs/repair.md).
+ */
 export function brokenMemberRule(input: Input, before: View, effect: Effect, isOlder: boolean): Broken | undefined {
   const { view } = effect;
   return (
@@ -26,13 +29,13 @@ function soundDisk({ id, impaired, lost }: View): Broken | undefined {
   return { rule: 'Kept promises', message };
 }
 
-/** After a power cut, a leader whose own vote was not on disk could vote again in its term. */
+/** Checks that a leader's own vote is on disk. Otherwise it could vote again in its term after a power cut. */
 function durableVote({ id, role, term, disk: { hardState } }: View): Broken | undefined {
   if (role !== 'leader' || (hardState?.currentTerm === term && hardState.votedFor === id)) return undefined;
   return { rule: 'One vote', message: `${id} leads term ${term}, and its own vote is not on its disk` };
 }
 
-/** A vote leaves when it is on disk, or a newer term is. */
+/** Checks that a vote is sent only after that vote, or a newer term, is on disk. */
 function durableAnswers({ view: { id, disk }, sent }: Effect): Broken | undefined {
   const { currentTerm = 0, votedFor } = disk.hardState ?? {};
   for (const { to, message } of sent) {
@@ -46,7 +49,10 @@ function durableAnswers({ view: { id, disk }, sent }: Effect): Broken | undefine
   return undefined;
 }
 
-/** A leader counts itself for the entries up to `persisted`, and any member applies them. */
+/**
+ * Checks that the entries up to `persisted` really are on disk, because a leader counts itself towards their quorum and
+ * any member applies them.
+ */
 function truePersistedIndex(before: View, { id, log, disk, persisted }: View): Broken | undefined {
   if (persisted === before.persisted && log === before.log && disk === before.disk) return undefined;
   // By Log Matching the entries before it are the same, too.
@@ -57,13 +63,18 @@ function truePersistedIndex(before: View, { id, log, disk, persisted }: View): B
   return { rule: 'Durability', message };
 }
 
-/** A process whose commit index fell would serve an older state than it has served. Only a restart may lower it. */
+/**
+ * Checks that only a restart lowers the commit index. Otherwise a process would serve an older state than it has
+ * already served.
+ */
 function risingCommit(input: Input, before: View, { id, commit }: View): Broken | undefined {
   if (commit >= before.commit || isRestart(input)) return undefined;
   return { rule: 'State Machine Safety', message: `${id} lowers its commit index from ${before.commit} to ${commit}` };
 }
 
-/** The two conditions under which the entries of a voter may replace those of a candidate (docs/developers/raft-traps.md). */
+/**
+ * Checks the two conditions under which a voter's entries may replace a candidate's (docs/developers/raft-traps.md).
+ */
 function justifiedCut(input: Input, before: View, { id, log, term, votedFor }: View): Broken | undefined {
   if (input.do !== 'receive' || input.letter.message.type !== 'missing') return undefined;
   if (before.log.every((name, at) => name === log[at])) return undefined;
@@ -79,7 +90,10 @@ function justifiedCut(input: Input, before: View, { id, log, term, votedFor }: V
   return { rule: 'Cut entries', message: `${id} cuts entries on which a leader of its term ${term} may count` };
 }
 
-/** A committed entry of a lost write is whole on one other voter, which may be one that only the others know of. */
+/**
+ * Checks that a member in doubt about a lost write has heard from all voters. A committed entry of that write is intact
+ * on one other voter, which may be a voter that only the others know of.
+ */
 function allVotersHeard(input: Input, { doubt: was, log }: View, { id, doubt }: View): Broken | undefined {
   if (was === undefined || input.do !== 'receive' || log.length >= was.index) return undefined;
   const { from, message } = input.letter;

@@ -1,4 +1,4 @@
-/** One member of the world `core`: the real Raft core, its disk, and the work that a replica does between them. */
+/** One member of the `core` world: the real Raft core, its disk, and the work that a replica does between the two. */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Doubt } from '#src/consensus/raft/doubt.ts';
 import type { Raft, RaftOptions } from '#src/consensus/raft/raft.ts';
@@ -11,26 +11,29 @@ import type { Action } from './setup.ts';
 
 export type Input = Action | { do: 'receive'; letter: CoreLetter };
 
-/** What the checks and the search see of a member. It never changes. */
+/** An immutable view of a member, for the checks and the search. */
 export interface View {
   readonly id: NodeId;
   readonly role: Role;
   readonly term: number;
   readonly votedFor: NodeId | undefined;
   readonly hearsLeader: boolean;
-  /** The names of all entries, also of those in a snapshot. */
+  /** The names of all entries, including those in a snapshot. */
   readonly log: readonly string[];
   readonly commit: number;
   /** The last entry that the core believes to be on its disk. */
   readonly persisted: number;
   readonly configuration: Configuration;
   readonly disk: Disk;
-  /** The entries that the disk had called durable and has lost, as `index name`. */
+  /** The entries that the disk reported as durable and then lost, each as `index name`. */
   readonly lost: readonly string[];
   readonly writes: number;
   readonly isInstalling: boolean;
   readonly impaired: boolean;
-  /** `answers`: how far the inquiry has come; `answered`: who has answered in this round. */
+  /**
+   * The member's doubt about a possibly lost write. `answers` is the progress of the inquiry; `answered` lists the
+   * members that have replied in this round.
+   */
   readonly doubt: { index: number; term: number; answers: number; answered: readonly NodeId[] } | undefined;
   /** The number of entries in the last batch, if the disk may lose it. */
   readonly batchEntries: number;
@@ -49,10 +52,10 @@ export interface Effect {
 export interface Blueprint {
   id: NodeId;
   disk: Disk;
-  /** Starts a core. `life` counts the starts before. */
+  /** Starts a Raft core. `life` is the number of earlier starts. */
   start(recovered: RaftOptions['recovered'], life: number): Raft;
   hasSlowDisk: boolean;
-  /** Changes a message on its way out. */
+  /** Transforms each outgoing message. */
   sends?: ((message: Message) => Message) | undefined;
 }
 
@@ -74,7 +77,7 @@ export class Member {
   #raft: Raft;
   #disk: Disk;
   #life = 0;
-  /** Readies that wait for the disk, in order. */
+  /** The Ready batches that wait for the disk, in order. */
   #writes: Ready[] = [];
   /** The disk before its last batch, and the entries of that batch. */
   #lastBatch: { before: Disk; entries: Entry[] } | undefined;
@@ -96,12 +99,12 @@ export class Member {
     this.view = this.#viewNow(undefined);
   }
 
-  /** The tick of the common clock at which a timer of this member fires. */
+  /** The tick of the common clock at which this member's next timer fires. */
   get dueTick(): number {
     return this.#tick + this.#raft.ticksUntilDue();
   }
 
-  /** All that this member's future depends on, but for its timers. */
+  /** All the state that determines this member's future, except its timers. */
   get innards(): { raft: Raft; rest: unknown[] } {
     const writes = this.#writes.map(({ hardState, entries, messagesAfterPersist }) => [
       hardState,
@@ -111,7 +114,9 @@ export class Member {
     return { raft: this.#raft, rest: [writes, this.#disk, this.#installing, this.#lost, this.#reads] };
   }
 
-  /** Returns true if this member would answer a read at this tick of the common clock without asking anybody. */
+  /**
+   * Returns true if this member would answer a read at this tick of the common clock without contacting other members.
+   */
   holdsLease(now: number): boolean {
     return this.#raft.mayReadUnderLease(now);
   }
@@ -120,7 +125,7 @@ export class Member {
     return this.#lastBatch;
   }
 
-  /** `now`: the tick of the common clock, if there is one. */
+  /** Applies an input and returns its effect. `now` is the tick of the common clock, if there is one. */
   take(input: Input, now?: number): Effect {
     const before = this.view;
     const raft = this.#raft;
@@ -143,7 +148,10 @@ export class Member {
     return { view: this.view, sent: this.#sent, confirmed: this.#confirmed, broken };
   }
 
-  /** The ids of reads restart with each process. */
+  /**
+   * Detects a confirmed read that this process never requested. That is a risk because read ids restart with each
+   * process.
+   */
   #strangeAnswer(input: Input): Broken | undefined {
     if (this.#confirmed.length === 0 || input.do !== 'receive') return undefined;
     const { message, to } = input.letter;
@@ -203,7 +211,7 @@ export class Member {
     try {
       this.#raft.proposeConfiguration(change);
     } catch (error) {
-      // A change that makes no sense is refused, and nothing happens.
+      // An invalid configuration change is rejected and has no effect.
       if (!isFault(error, 'RAFT_BAD_CHANGE')) throw error;
     }
   }
@@ -220,7 +228,7 @@ export class Member {
     if (crash.do === 'lose-write' && this.#lastBatch !== undefined) {
       const { before, entries } = this.#lastBatch;
       lose(entries);
-      // Notes are files of their own.
+      // The records of damage and doubt survive, because they are separate files.
       return cutOff({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
     }
     const last = crash.do === 'tear-write' ? this.#writes.flatMap(({ entries }) => entries).at(-1) : undefined;
@@ -259,7 +267,7 @@ export class Member {
     this.#raft.compact(index);
   }
 
-  /** The record of a snapshot goes into the log behind the writes that wait. */
+  /** A snapshot's record is written to the log after the pending writes. */
   #keepSnapshot(meta: SnapshotMeta, prefix: readonly string[]): void {
     this.#sync(Infinity);
     this.#disk = withSnapshot(this.#disk, meta, prefix);
@@ -304,7 +312,7 @@ export class Member {
     this.#lastBatch = last !== undefined && showsItsLoss(before, this.#disk, last) ? { before, entries } : undefined;
   }
 
-  /** Writes and removes the notes of damage and doubt, when a replica does. */
+  /** Writes and removes the records of damage and doubt at the same moments as a replica does. */
   #keepNotes(): void {
     const { impaired, lostTo, log, doubt } = this.#raft;
     const { repairTo = 0, doubt: noted } = this.#disk;
@@ -352,7 +360,10 @@ export class Member {
     };
   }
 
-  /** Gives the same list as long as the log is the same, so that the checks can skip it. */
+  /**
+   * Returns the names of the log's entries. The same array is returned while the log is unchanged, so that the checks
+   * can skip it.
+   */
   #namesOfLog(before: readonly string[] | undefined): readonly string[] {
     const { log } = this.#raft;
     const last = log.entryAt(log.lastIndex);

@@ -26,7 +26,7 @@ export class CoreRun implements Run<CoreStep> {
   readonly #members: Member[];
   /** The tick of the common clock; undefined if there is none. */
   #now: number | undefined;
-  /** A final check was taken. */
+  /** True once a final check has run. */
   #isOver = false;
   #last: { input: Input; before: View; effect: Effect } | undefined;
   #healed: Healed | undefined;
@@ -67,7 +67,8 @@ export class CoreRun implements Run<CoreStep> {
       return letter !== undefined;
     }
     if (!this.kinds.includes(step.do) || !isPossible(step.do, view, this.setup, this.history)) return false;
-    // Shrinking removes members. One that does not exist would be a voter that never answers.
+    // Shrinking removes members, so skip changes that name a nonexistent one. It would become a voter that never
+    // responds.
     if (step.do === 'change' && !namedBy(step.change).every((one) => this.views.some(({ id }) => id === one)))
       return false;
     if (this.#now !== undefined && (step.do === 'time-out' || step.do === 'tick'))
@@ -76,13 +77,13 @@ export class CoreRun implements Run<CoreStep> {
     return true;
   }
 
-  /** Lets one tick of the common clock pass. False: there is none. */
+  /** Advances the common clock by one tick. Returns false if the setup has no common clock. */
   passTick(): boolean {
     if (this.#now !== undefined) this.#now += 1;
     return this.#now !== undefined;
   }
 
-  /** Gives a member an input, whatever the bounds of the setup say. */
+  /** Applies an input to a member, ignoring the bounds of the setup. */
   give(on: NodeId, input: Input): void {
     const at = this.views.findIndex(({ id }) => id === on);
     const before = this.views[at];
@@ -95,7 +96,7 @@ export class CoreRun implements Run<CoreStep> {
     this.#situation = undefined;
   }
 
-  /** A lease is the promise that no newer leader exists while it lasts. */
+  /** Checks that no member becomes leader while a leader of an older term still holds a lease. */
   #leaseOfAnother(before: View, { id, role, term }: View): Broken | undefined {
     const now = this.#now;
     if (now === undefined || role !== 'leader' || before.role === 'leader') return undefined;

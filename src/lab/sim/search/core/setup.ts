@@ -3,7 +3,7 @@ import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
 import type { Delivery } from '../mail.ts';
 
-/** What may happen besides elections and messages. */
+/** The optional features of a setup, beyond elections and messages. */
 export const FEATURES = [
   'proposals',
   'heartbeats',
@@ -12,20 +12,20 @@ export const FEATURES = [
   'transfers',
   'reads',
   'crashes',
-  /** A write is durable by a step of its own, alone or in a batch with others. */
+  /** A write becomes durable in a separate step, alone or batched with others. */
   'slow disks',
-  /** One entry a message. */
+  /** Each message carries only one entry. */
   'small messages',
-  /** The power goes in the middle of a write. */
+  /** The power can fail in the middle of a write. */
   'torn writes',
-  /** One disk, once, loses the last batch that it had called durable. The front of the batch can be read. */
+  /** One disk, once, loses the last batch that it reported as durable. The start of the batch remains readable. */
   'a lost write',
-  /** Disks lose entries, and know it at the next start. */
+  /** Disks lose entries, and the member detects this at its next start. */
   'damage',
   'no pre-vote',
-  /** The rule `completes`. */
+  /** Enables the rule `completes`, under which voters send a candidate its missing entries. */
   'missing',
-  /** All members go by one clock. Otherwise any timer may fire at any moment. */
+  /** All members share one clock. Otherwise any timer may fire at any moment. */
   'one clock',
   'leases',
 ] as const;
@@ -34,20 +34,20 @@ export type Feature = (typeof FEATURES)[number];
 export interface CoreSetup {
   voters: number;
   learners: number;
-  /** Members with an empty disk, which a leader may add. */
+  /** The number of members with an empty disk that a leader may add. */
   joiners: number;
-  /** The members that run the release before this one. */
+  /** The members that run the previous release. */
   older: NodeId[];
   features: Feature[];
   termMax: number;
   entriesMax: number;
-  /** Crashes of all members together. */
+  /** The maximum total number of crashes. */
   crashesMax: number;
-  /** See `World.effortFor`. Default: 1. */
+  /** The relative search effort for this setup; see `effortFor` of the search world. The default is 1. */
   effort?: number;
 }
 
-/** What happens to one member. */
+/** An action on one member. */
 export type Action = { on: NodeId } & (
   | { do: 'time-out' | 'tick' | 'lose-leader' | 'step-down' | 'propose' | 'snapshot' }
   | { do: 'read'; count?: number }
@@ -57,18 +57,21 @@ export type Action = { on: NodeId } & (
   | { do: 'change'; change: ConfigurationChange }
 );
 
-/** Nothing fails any more, and the group has to commit. */
+/** A step that ends all faults, after which the group must commit. */
 export interface Healing {
   do: 'heal';
-  /** Only the links to this member work. */
+  /** If set, only the links to this member work. */
   hub?: NodeId;
   /** These members stay down, if the others are a quorum. */
   down?: NodeId[];
-  /** The messages in flight are lost, and only a retry replaces them. */
+  /** If true, the messages in flight are lost, and only retries replace them. */
   dropsMail?: boolean;
 }
 
-/** A leader that was replaced gets reads, and no messages. It may follow a healing; no other kind of step follows it. */
+/**
+ * A step in which a replaced leader receives reads but no messages. It may follow a healing step; no other kind of step
+ * follows it.
+ */
 export interface LateReads {
   do: 'read-late';
   on: NodeId;
@@ -79,23 +82,25 @@ export type CoreStep = Action | Delivery | Healing | LateReads;
 export const idsOf = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
 
-/** A part of the protocol, with the chances of the features that concern it, and the sizes at which it is of interest. */
+/**
+ * A focus area of the protocol, with the probabilities of its features and the group sizes at which it is interesting.
+ */
 interface Theme {
   chances: Partial<Record<Feature, number>>;
   voters: readonly number[];
   terms: readonly number[];
   learners?: readonly number[];
   entries?: readonly number[];
-  /** Less than 1 where faults are only a few steps deep. */
+  /** The relative search effort; less than 1 for themes whose bugs are only a few steps deep. */
   effort?: number;
-  /** It has no other features, and no members of the older release. */
+  /** If true, the setup has no other features and no members of the older release. */
   isPure?: boolean;
 }
 
 /** The chance of a feature that a theme does not name. */
 const OTHER_CHANCE = 0.12;
 const SHALLOW = { voters: [3], terms: [3, 4, 5], effort: 0.12 };
-/** These faults are deep, within one term, and any further feature hides them. */
+/** The theme for lost writes. These bugs need many steps within one term, and any additional feature hides them. */
 const LOST_WRITE: Theme = {
   chances: { 'a lost write': 1, 'slow disks': 1, crashes: 1, 'no pre-vote': 1 },
   voters: [3],
@@ -192,7 +197,10 @@ const THEMES: readonly Theme[] = [
   },
 ];
 
-/** Each setup has only some features: a fault that needs three of them is rarely met among all (Groce et al., "Swarm testing", 2012). */
+/**
+ * Draws a setup with only some features, because a bug that needs three of them is rarely hit when all are enabled
+ * (Groce et al., "Swarm testing", 2012).
+ */
 export function drawSetup(prng: Prng): CoreSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
   const theme = pick(THEMES);

@@ -1,4 +1,7 @@
-/** Sketches the state of the world `core` for the guided search, and says how near to harm it is. No verdict rests on this. */
+/**
+ * Summarizes a state of the `core` world for the guided search, and scores how close it is to a violation. No verdict
+ * depends on this.
+ */
 import { isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Situation } from '../world.ts';
 import { nameAt } from './disk.ts';
@@ -8,7 +11,7 @@ import type { View } from './member.ts';
 
 const shapes = new WeakMap<readonly string[], string>();
 
-/** The terms of a log, and where it has configurations of which size. */
+/** Summarizes a log by its terms and by the positions and sizes of its configurations. */
 function shapeOf(log: readonly string[]): string {
   let shape = shapes.get(log);
   if (shape !== undefined) return shape;
@@ -24,12 +27,15 @@ function shapeOf(log: readonly string[]): string {
 const isActive = ({ role }: View): boolean => role === 'leader' || role === 'candidate';
 const isHurt = ({ impaired, doubt, lost }: View): boolean => impaired || doubt !== undefined || lost.length > 0;
 
-/** One sketch for all would have too many situations to try any twice, so some kinds of setups have their own. */
+/**
+ * Returns the summary and score of a state. A single kind of summary would yield too many situations to try any twice,
+ * so some kinds of setup have their own.
+ */
 export function situationOf(group: Group): Situation {
   const { views, history, setup } = group;
   const { name, worth = 1 } = sketchFor(setup)(group);
   const termsLeft = Math.max(0, Math.min(2, setup.termMax - history.termMax));
-  // Harm needs a term in which it can happen.
+  // A violation needs a term in which it can still happen, so states with no open term score low.
   const isDecided = history.leaders[setup.termMax] !== undefined && views.filter(isActive).length < 2;
   return { name: `${name} ${termsLeft} ${worth}`, worth: worth * (isDecided ? 0.1 : 5 ** termsLeft) };
 }
@@ -41,13 +47,17 @@ function sketchFor({ features, voters, learners }: CoreSetup): (group: Group) =>
   return features.includes('missing') && !features.includes('changes') && voters === 3 ? ofForks : ofElections;
 }
 
-/** The logs of all members, and how they fork. With `missing` the log of a mere follower can replace that of a candidate. */
+/**
+ * Summarizes the logs of all members and how they diverge. With `missing`, even a follower's log can replace a
+ * candidate's.
+ */
 function ofForks({ views }: Group): Situation {
   let worth = 1;
   for (const { log, commit } of views)
     for (const { log: other } of views) {
       const at = log.findIndex((name, i) => name !== other[i]);
-      // Entries that are equal and not known to be committed lie between what a member can vouch for and the fork.
+      // Score higher if matching entries that are not known to be committed lie between the member's commit index and
+      // the divergence.
       if (at >= 0 && at < other.length) worth = Math.max(worth, at > commit ? 256 : 64);
     }
   const parts = views.map(({ role, log, commit }) => `${role[0]}${Math.min(2, commit)} ${shapeOf(log)}`);
@@ -61,20 +71,23 @@ export function hasContestedConfiguration(views: readonly View[]): boolean {
   );
 }
 
-/** The logs of all members, learners included: a configuration that is not committed can give any of them a vote. */
+/**
+ * Summarizes the logs of all members, including learners, because an uncommitted configuration can give any of them a
+ * vote.
+ */
 function ofConfigurations({ views, history }: Group): Situation {
   const parts = views.map(
     ({ id, role, log, configuration }) => `${role[0]}${isVoter(configuration, id) ? 'v' : ''} ${shapeOf(log)}`,
   );
   const isPending = views.some(({ log, commit }) => log.slice(Math.max(1, commit)).some((name) => name.includes('{')));
-  // While all entries of the newest term are on few members, it matters which of them fail.
+  // While the entries of the newest term are on only a few members, it matters which of those members fail.
   const term = `${history.leaders.length - 1}`;
   const isFresh = 2 * views.filter(({ log }) => log.at(-1)?.startsWith(term)).length <= views.length;
   const worth = hasContestedConfiguration(views) ? (isFresh ? 1024 : 32) : isPending ? 16 : 1;
   return { name: parts.sort().join('|'), worth };
 }
 
-/** Who stands, leads or is hurt, with which log, and what is committed. */
+/** Summarizes which members are candidates, leaders or damaged, their logs, and the committed entries. */
 function ofElections({ views, history: { committed, leaders, reads } }: Group): Situation {
   const parts: string[] = [];
   let rivals = 0;
@@ -91,18 +104,21 @@ function ofElections({ views, history: { committed, leaders, reads } }: Group): 
     parts.push(
       `${office} ${backers.length}${deciding} ${isHurt(view) ? 'd' : ''}${isInstalling ? 's' : ''} ${shapeOf(log)}`,
     );
-    // The term has a leader, and by the newest voters this candidate has a majority, too.
+    // A near miss: the term has a leader, and this candidate also has a majority of the newest voters.
     isNearMiss ||= leaders[term] !== undefined && 2 * deciding > longest.configuration.voters.length;
   }
   const reading = reads.some(({ least }) => least === committed.length) ? 'r' : '';
   return {
     name: `${parts.sort().join('|')} ${shapeOf(committed)} ${leaders.length}${reading}`,
-    // Harm needs rivals, and something to lose.
+    // A violation needs competing members and entries that could be lost.
     worth: 2 ** Math.min(2, rivals) * 1.5 ** Math.min(8, committed.length + longest.log.length) * (isNearMiss ? 16 : 1),
   };
 }
 
-/** How long the logs are in memory and on disk, what the last batch has, and how far a doubt has come. */
+/**
+ * Summarizes the log lengths in memory and on disk, the content of the last batch, and the progress of any inquiry
+ * about a lost write.
+ */
 function ofLogs(group: Group): Situation {
   const { views, setup, mail, history } = group;
   const { committed, crashes, leaders, hasLostWrite } = history;
@@ -112,7 +128,7 @@ function ofLogs(group: Group): Situation {
     const { role, log, batchEntries, doubt, lost, configuration, writes } = view;
     const loss =
       lost.length === 0 ? '' : `${configuration.voters.length}-${lost.length} ${doubt?.index}.${doubt?.answers}`;
-    // Of a member that merely follows, only the end of its log is of interest.
+    // For a plain follower, only the end of its log matters.
     const batch = role === 'leader' ? `l${durableOf(view)}` : batchEntries > 1 ? 'b' : writes > 1 ? 'w' : '';
     const isFirstVoter = views.indexOf(view) < setup.voters;
     parts.add(
@@ -129,31 +145,34 @@ function ofLogs(group: Group): Situation {
 
 const durableOf = ({ disk }: View): number => disk.prefix.length + disk.entries.length;
 
-/** How near to harm the loss of a member's last batch, or of the one that it is about to write, would lead. */
+/**
+ * Scores how close to a violation the group would be if the member lost its last batch, or the batch that it is about
+ * to write.
+ */
 function worthOfBatch(view: View, { views, setup, history: { committed } }: Group): number {
   const isWritten = view.writes === 0;
   const last = view.log.length;
   const first = 1 + (isWritten ? last - view.batchEntries : durableOf(view));
   if (view.role === 'leader' || first > last) return 1;
-  // The voters that this member would ask: mostly the first ones.
+  // The voters that this member would query, which are mostly the initial voters.
   const isAsked = ({ id }: View, at: number): boolean => id !== view.id && at < setup.voters;
   const isOnlyHere = views.filter(isAsked).every((one) => durableOf(one) < last);
   const isAnyCommitted = first <= committed.length;
   const isBare = isAnyCommitted && views.some((one) => durableOf(one) < committed.length && one.id !== view.id);
-  // Members that joined the voters by this very batch have helped to commit its end, or are about to.
+  // Members that became voters through this batch have helped to commit its end, or are about to.
   const isWithOthers = views.some((one, at) => at >= setup.voters && durableOf(one) >= last);
   const risk = isOnlyHere ? (isBare ? 64 : 4) : isBare ? 2 : 1;
   const byOthers = !isOnlyHere || !isWithOthers ? 1 : last <= committed.length ? 16 : 3;
   return (last > first ? 4 : 1) * risk * byOthers * (isWritten ? 1.5 : 1);
 }
 
-/** A lost entry matters if few disks have it, and it is committed or its leader still counts on it. */
+/** Scores a lost entry. It matters if few disks have it and it is committed or its leader still counts on it. */
 function worthOfLoss(
   { log, lost, doubt, configuration }: View,
   views: readonly View[],
   committed: readonly string[],
 ): number {
-  // The newest committed entry of the lost ones is the one with the fewest copies.
+  // Among the lost entries, the newest committed one has the fewest copies.
   const index = Math.max(log.length + 1, Math.min(committed.length, Number.parseInt(lost.at(-1)!, 10)));
   const has = (names: readonly string[]): boolean => lost.includes(`${index} ${names[index - 1]}`);
   const isOnDisk = ({ disk }: View): boolean => lost.includes(`${index} ${nameAt(disk, index)}`);

@@ -1,4 +1,7 @@
-/** Draws the steps of a walk in the world `core`. Most steps deliver a message. Which members and links work changes a few times. */
+/**
+ * Draws the steps of a random walk in the `core` world. Most steps deliver a message. The set of working members and
+ * links changes a few times per walk.
+ */
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
@@ -12,9 +15,12 @@ import type { Action, CoreStep, Healing } from './setup.ts';
 import { hasContestedConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
-/** Each member is a different hub, so this healing is tried more often. */
+/** The probability of a liveness check with a hub. It is higher because each member is a different possible hub. */
 const HUB_CHANCE = 0.25;
-/** An election or an inquiry goes on while the messages of an earlier leader are still under way, and the other way round. */
+/**
+ * Sets of message types that a walk may delay, so that an election or inquiry proceeds while an earlier leader's
+ * messages are still in flight, and vice versa.
+ */
 const HOLDABLE = [
   ['append'],
   ['append'],
@@ -30,7 +36,8 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
   const actChance = pick([0.03, 0.1, 0.25], prng);
   // Most walks leave out some kinds of actions, so that the others have time to take effect.
   const kinds = group.kinds.filter((kind) => KINDS[kind].weight > 0 && prng.chance(0.65));
-  // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end where they begin.
+  // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end
+  // immediately.
   const isBrief = hasContestedConfiguration(group.views) && prng.chance(0.3);
   for (let spells = isBrief ? 0 : 1 + prng.below(4); spells > 0; spells -= 1) {
     const weather = new Weather(ids, prng, HOLDABLE);
@@ -58,7 +65,7 @@ function healing({ setup, views }: Group, chance: number, prng: Prng): Healing[]
   if (!prng.chance(chance)) return [];
   const step: Healing = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
   if (prng.chance(0.35)) return [step];
-  // A leader that stays down is replaced, and does not know it. One that stays up has to commit with fewer followers.
+  // A leader that stays down is replaced without knowing it. A leader that stays up has to commit with fewer followers.
   const leaders = views.filter(({ role }) => role === 'leader').map(({ id }) => id);
   const first = pick(leaders.length > 0 && prng.chance(0.5) ? leaders : ids, prng);
   return [{ ...step, down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];
@@ -84,14 +91,15 @@ function* act(
   for (const view of present)
     for (const kind of kinds) {
       if (!isPossible(kind, view, setup, history)) continue;
-      // A leader gets some time to work, and a member in doubt asks soon.
+      // Timeouts are rarer while there is a leader, so that it can make progress, and more frequent for a member in
+      // doubt, so that it starts its inquiry soon.
       const weight = KINDS[kind].weight * (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
       if (prng.chance(weight / (sum += weight))) chosen = { kind, view };
     }
   if (chosen === undefined) return;
   const { kind, view } = chosen;
   yield actionOf(kind, view, views, prng);
-  // Members that hear a leader answer no candidate.
+  // Members with a live leader ignore candidates, so usually make them lose their leader too.
   if (kind !== 'time-out' || !prng.chance(0.7)) return;
   for (const { id, hearsLeader, role } of present)
     if (hearsLeader && role !== 'leader' && id !== view.id) yield { do: 'lose-leader', on: id };

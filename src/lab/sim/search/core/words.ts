@@ -1,4 +1,4 @@
-/** Describes the steps of the world `core` in words. Entries appear by their names (disk.ts). */
+/** Formats the steps of the `core` world as text. Entries appear under their short names (disk.ts). */
 import type { ConfigurationChange, Entry, Message } from '#src/consensus/raft/types.ts';
 import { nameOf } from './disk.ts';
 import type { Healed } from './healing.ts';
@@ -41,7 +41,10 @@ export function inWords(input: Input | LateReads, before: View, { view: after, c
 
 const NO_LOSS = 'no longer misses entries';
 
-/** Says which conditions held, which may be milder than those that the step asked for, and the state of each member. */
+/**
+ * Describes the state of each member after a liveness check, and the conditions that applied, which may be milder than
+ * the step requested.
+ */
 export function healingInWords({ dropsMail }: Healing, { hub, down }: Healed, views: readonly View[]): string {
   const conditions = [
     ...(dropsMail === true ? ['the messages in flight are lost'] : []),

@@ -1,8 +1,8 @@
 /**
- * The world `core`: the real Raft cores of 3 to 7 members, without replica, log files and store. Each message, timer and finished write is
- * a step of its own, so the search can bring about any order of them.
- * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts, healing.ts and late-reads.ts (the checks),
- * walk.ts and sketch.ts (the guidance), branching.ts (all states).
+ * The `core` world: the real Raft cores of 3 to 7 members, without the replica, log files and store. Each message,
+ * timer and completed write is a separate step, so the search can produce any ordering of them.
+ * Read next: setup.ts (conditions and steps), member.ts (a core and its disk), history.ts, healing.ts and late-reads.ts
+ * (the checks), walk.ts and sketch.ts (search guidance), branching.ts (exhaustive search).
  */
 import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { World } from '../world.ts';
@@ -24,7 +24,10 @@ const small = (voters: number, termMax: number, entriesMax: number, ...features:
   crashesMax: 1,
 });
 
-/** The first term and the first entry are those with which every member begins. */
+/**
+ * The setups for the exhaustive search. Their bounds include the first term and the first entry, with which every
+ * member starts.
+ */
 const SMALL: readonly CoreSetup[] = [
   small(3, 2, 2),
   small(2, 3, 3, 'no pre-vote', 'missing'),

@@ -1,13 +1,13 @@
 /**
- * The acknowledged writes of one field in several clusters, and which values it may have in the end. A write replaces those that its
- * cluster had shown before, or had shown a successor of. Of writes that do not replace each other, any may win. It decides by what users
- * can read, and knows nothing of the protocol.
+ * Tracks the acknowledged writes of one field across clusters, and the values that the field may finally have. A write
+ * supersedes the writes that its cluster had already shown, directly or through a later write. Among concurrent writes,
+ * any may win. The model uses only what users can read, and knows nothing about the protocol.
  */
 
 interface Write {
   value: string;
   site: string;
-  /** The writes that it replaces. */
+  /** The writes that this write supersedes. */
   past: ReadonlySet<Write>;
 }
 
@@ -19,20 +19,27 @@ export class FieldHistory {
   readonly #last = new Map<string, string>();
   readonly #isPlaced: boolean;
 
-  /** `isPlaced`: the field is a number of replicas, of which a cluster runs no more than the leading cluster has placed there. */
+  /**
+   * `isPlaced` is true if the field is a replica count, of which a cluster runs no more than the leading cluster has
+   * placed there.
+   */
   constructor(value: string, { isPlaced = false } = {}) {
     this.#isPlaced = isPlaced;
     this.#writes = [{ value, site: '', past: new Set() }];
   }
 
-  /** Several writes may have this value. Only what all of them imply is certain. False: the cluster has seen each of them replaced. */
+  /**
+   * Records that a cluster shows a value. Several writes may have this value, so only what all of them imply is
+   * recorded. Returns false if the cluster has already seen every such write superseded.
+   */
   shown(site: string, value: string): boolean {
     const seen = this.#seenBy(site);
     const last = this.#last.get(site) ?? this.#writes[0]!.value;
     if (value === last) return true;
     this.#last.set(site, value);
     const open = this.#writes.filter((one) => !isReplaced(one, seen));
-    // A number that rises towards a larger one may stop at an earlier placement. It then says nothing about the writes of its value.
+    // A count that is rising towards a larger value may pause at an earlier placement. It then says nothing about the
+    // writes of that value.
     if (this.#isPlaced && Number(last) < Number(value) && open.some((one) => Number(value) < Number(one.value)))
       return true;
     const possible = open.filter((one) => one.value === value);
@@ -49,7 +56,7 @@ export class FieldHistory {
     this.#last.set(site, value);
   }
 
-  /** The writes that no other replaces. */
+  /** The writes that no other write supersedes. */
   get winners(): { value: string; site: string }[] {
     return this.#writes.filter((one) => !isReplaced(one, this.#writes));
   }

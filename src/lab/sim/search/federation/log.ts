@@ -1,4 +1,7 @@
-/** A log that commits at once, and stores that follow it as far as they are told to. Consensus has worlds of its own. */
+/**
+ * A log that commits immediately, and stores that apply its entries only when asked to. Consensus itself is tested in
+ * other worlds.
+ */
 import { assert } from '#src/base/fault.ts';
 import type { Command, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -20,7 +23,7 @@ export class Follower {
     return this.#entries.length - this.#applied;
   }
 
-  /** Applies `count` entries; by default all. Returns the results of the last. */
+  /** Applies `count` entries (by default all of them) and returns the results of the last one. */
   follow(count = Infinity): ReturnType<Store['apply']> {
     let results: ReturnType<Store['apply']> = [];
     for (let left = Math.min(count, this.lag); left > 0; left -= 1)
@@ -31,11 +34,11 @@ export class Follower {
 
 export class CommittedLog {
   readonly entries: Entry[];
-  /** Of new entries. Writes with the fence of an older one fail. */
+  /** The term of new entries. Writes that are fenced with an older term fail. */
   term: number;
   readonly #newest: Follower;
 
-  /** `entries`: of an earlier log, which this one continues. */
+  /** `entries` are the entries of an earlier log that this log continues. */
   constructor(entries: readonly Entry[] = []) {
     this.entries = [...entries];
     this.term = entries.at(-1)?.term ?? 1;

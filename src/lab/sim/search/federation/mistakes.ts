@@ -1,6 +1,7 @@
 /**
- * Mistakes in the way of a change from a copy to its home (src/federation/workloads/edit-log.ts). Each changes what the real code writes
- * into what the wrong code would have written.
+ * Planted bugs in the path of a change from a propagated copy to its owner cluster
+ * (src/federation/workloads/edit-log.ts). Each rewrites what the real code writes into what the buggy code would have
+ * written.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
@@ -13,14 +14,17 @@ import type { StoredRecord } from '#src/federation/workloads/records.ts';
 import { writeOf } from '../../sites/shared-records.ts';
 
 export interface Mistake {
-  /** A write of the shared state. */
+  /** Rewrites a write to the shared state. */
   proposed?(transaction: Transaction): Transaction;
-  /** The body of a patch of the object or of a copy. */
+  /** Rewrites the body of a patch to the object or to a copy. */
   patched?(body: KubeObject): KubeObject;
 }
 
 const MISTAKES = {
-  /** The home compares the edits with the object that it published last, and misses one that changes a list back. */
+  /**
+   * The owner cluster compares the edits with the object that it published last, and misses an edit that changes a list
+   * back.
+   */
   'replaced-edit-dropped': {
     proposed: (transaction) =>
       withRecord(transaction, ({ edits, ...record }) => ({
@@ -28,20 +32,20 @@ const MISTAKES = {
         ...(edits && { edits: edits.filter((one, at) => !edits.slice(at + 1).some((later) => isAlike(one, later))) }),
       })),
   },
-  /** The home does not record which edits it has taken. */
+  /** The owner cluster does not record which edits it has applied. */
   'edit-taken-twice': {
     patched: ({ metadata: { annotations = {}, ...metadata } = {}, ...body }) => {
       const { [TAKEN_ANNOTATION]: _receipt, ...others } = annotations;
       return { ...body, metadata: { ...metadata, annotations: others } };
     },
   },
-  /** A record is written although another writer has written it since it was read. */
+  /** A record is overwritten although another writer has changed it since it was read. */
   'record-overwritten': { proposed: (transaction) => ({ ...transaction, conditions: [] }) },
-  /** A copy is written although a user has changed it since the write was planned. */
+  /** A copy is overwritten although a user has changed it since the write was planned. */
   'copy-overwritten': {
     patched: (body) => (body.kind === undefined ? body : withMetadata(body, { resourceVersion: null })),
   },
-  /** Such a copy also forgets all its notes, with the one that came a moment ago. */
+  /** An overwritten copy also loses all its change notes, including one that was added a moment ago. */
   'fresh-note-cleared': {
     patched: (body) =>
       body.kind === undefined
@@ -57,7 +61,7 @@ export const mistakeOf = (mutation: FederationMutation | undefined): Mistake => 
 const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
   applyMergePatch(body, { metadata }) as KubeObject;
 
-/** Both set the same fields. */
+/** Returns true if both edits set the same fields. */
 function isAlike(a: object, b: object): boolean {
   const shape = (edit: object): string =>
     JSON.stringify(patchOf(edit), (_key, one: unknown) => (isRecord(one) ? one : 0));

@@ -1,6 +1,7 @@
 /**
- * One cluster in the world `federation`: the real registry and the real rounds of its leader, over a store of its own and its copy of the
- * shared state. Its time passes only while it works, and its leader can be stopped in front of each write.
+ * One cluster in the `federation` world: the real registry and the real reconcile loops of its leader, over the
+ * cluster's own store and its replica of the shared state. Its time advances only while it is told to work, and its
+ * leader can be paused before each write.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -23,29 +24,32 @@ import { createPrng, createSimRandom } from '../../random.ts';
 import { CommittedLog, Follower, type Entry } from './log.ts';
 import type { Mistake } from './mistakes.ts';
 
-/** More events without progress of time mean an endless loop. */
+/** The maximum number of events without time advancing. Exceeding it indicates an endless loop. */
 const EVENTS_MAX = 100_000;
 const ROOM = { cpuMillis: 1e6, memoryBytes: 1e12, pods: 100 };
 const NOTHING = { cpuMillis: 0, memoryBytes: 0, pods: 0 };
 
-/** What the rounds only show to users is not stored. It would take most of the time, and no change depends on it. */
+/**
+ * Returns true for resources that the reconcile loops write only for display. They are not stored here, because that
+ * would take most of the time and no change depends on them.
+ */
 const isShown = ({ group }: ResourceRef): boolean => /^(cluster\.karmada|work\.karmada|about\.k8s)\.io$/u.test(group);
 
-/** What all clusters of a run share. The first one leads the federation. */
+/** The context that all clusters of a run share. The first cluster leads the federation. */
 export interface Ground {
   host: SimHost;
   shared: CommittedLog;
   sites: Map<string, Site>;
   authorities: ReadonlyMap<string, Authority>;
-  /** Of the object that is spread. */
+  /** The resource of the propagated object. */
   resource: string;
   mistake: Mistake;
   mark: (name: string) => void;
 }
 
-/** A write in front of which the leader waits. */
+/** A write before which the leader is paused. */
 interface Held {
-  /** Of the shared record; undefined if it is a write of the object or copy in this cluster. */
+  /** The transactions on the shared record; undefined for a write to the object or its copy in this cluster. */
   transactions?: Transaction[];
   go(): void;
   fail(fault: Fault): void;
@@ -54,19 +58,19 @@ interface Held {
 export class Site {
   readonly name: string;
   readonly own: CommittedLog;
-  /** An administrator's. */
+  /** An administrator's client. */
   readonly client: Client;
   view: Follower;
   held: Held | undefined;
   /** Writes of the shared state whose outcome the sender does not know. They may still arrive. */
   readonly strays: Transaction[][] = [];
-  /** Neither links nor a majority answer. */
+  /** True while the cluster can reach neither the other clusters nor a majority of the federation. */
   isCut = false;
   readonly #ground: Ground;
   readonly #world = createWorld();
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
   #leader: { clock: NodeClock; stop: () => void } | undefined;
-  /** This many writes may pass before the next one is held. */
+  /** The number of writes that may pass before the next one is held. */
   #writesLeft = Infinity;
 
   constructor(name: string, ground: Ground, entries?: readonly Entry[]) {
@@ -87,7 +91,10 @@ export class Site {
     });
   }
 
-  /** The leader works for this time, or until it has made `writes` writes and is about to make the next. Only inside of `SimHost.loop`. */
+  /**
+   * Runs the leader for `ms`, or until it has made `writes` writes and is about to make another. Call this only inside
+   * `SimHost.loop`.
+   */
   work(ms: number, writes = Infinity): void {
     const { held } = this;
     this.#writesLeft = writes;
@@ -99,7 +106,7 @@ export class Site {
     this.#writesLeft = 0;
   }
 
-  /** Waits for a request of a user. Only inside of `SimHost.loop`. */
+  /** Runs until a user's request completes, and returns its result. Call this only inside `SimHost.loop`. */
   answerOf<T>(request: Promise<T>): T {
     let outcome: { value: T } | { error: unknown } | undefined;
     request.then(
@@ -120,7 +127,7 @@ export class Site {
     }
   }
 
-  /** The write in front of which the leader waits gets no answer. */
+  /** Makes the held write time out with an unknown outcome. */
   timeOut(): void {
     const { held } = this;
     this.held = undefined;
@@ -128,7 +135,9 @@ export class Site {
     held?.fail(new Fault('REPLICA_NO_LEADER', 'the outcome is unknown', 'later'));
   }
 
-  /** Another node leads the cluster. Its copy of the shared state lacks `rewound` entries that the last one had. */
+  /**
+   * Fails over to another leader, whose replica of the shared state is `rewound` entries behind the previous leader's.
+   */
   failOver(rewound: number): void {
     if (this.held?.transactions !== undefined) this.strays.push(this.held.transactions);
     this.held = undefined;

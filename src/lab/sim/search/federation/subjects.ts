@@ -1,15 +1,18 @@
-/** The objects that the world `federation` propagates, with the fields that users change. Each field has few values, so that they recur. */
+/**
+ * The objects that the `federation` world propagates, with the fields that users change. Each field has only a few
+ * values, so that values recur.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, SECRETS, type ResourceRef } from '#src/api/resources.ts';
 
 export interface Field {
-  /** The object begins with the first. */
+  /** The possible values. The object starts with the first. */
   values: readonly string[];
   read(object: Shown): string;
-  /** A strategic merge patch. */
+  /** Returns a strategic merge patch that sets the value. */
   patch(value: string): object;
   subresource?: 'scale';
-  /** See `FieldHistory`. */
+  /** True for a replica count; see `FederatedFieldHistory`. */
   isPlaced?: boolean;
 }
 
@@ -56,7 +59,7 @@ const variable = (name: string): Field => ({
   },
 });
 
-/** The values are base64, too. */
+/** A data entry of a ConfigMap or Secret. Its values are also valid base64. */
 const entry = (key: string): Field => ({
   values: [ABSENT, 'left', 'east'],
   read: ({ data }) => data?.[key] ?? ABSENT,
@@ -111,7 +114,7 @@ export const POLICIES: ResourceRef = {
 
 const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
 
-/** Without the real schema, which every run would have to compile. */
+/** The PropagationPolicy definition without its real schema, which every run would otherwise have to compile. */
 export const POLICY_DEFINITION = {
   apiVersion: 'apiextensions.k8s.io/v1',
   kind: 'CustomResourceDefinition',

@@ -1,9 +1,9 @@
 /**
- * The world `federation`: users change one object in three clusters, while leaders die between two writes, writes of the shared state get
- * no answer or arrive late, and copies of that state lag. Every change that was acknowledged must be in force everywhere in the end, unless
- * a later or simultaneous one has replaced it, and no cluster may show a replaced
- * value again. It has no Pods and no lost sites: those are in the random runs (../../sites/run.ts).
- * Read next: site.ts (the real code and where it is stopped), field-history.ts (the verdict), mistakes.ts.
+ * The `federation` world: users change one object in three clusters, while leaders die between two writes, writes to
+ * the shared state time out or arrive late, and replicas of that state lag. Every acknowledged change must finally be
+ * in effect everywhere, unless a later or concurrent change has superseded it, and no cluster may show a superseded
+ * value again. Pods and lost sites are covered by the random runs instead (../../sites/run.ts).
+ * Read next: site.ts (the real code and where it is paused), field-history.ts (the verdict), planted-bugs.ts.
  */
 import { changesOf } from '#src/api/copy-changes.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -34,11 +34,11 @@ import {
 
 export const NAMES = ['amsterdam', 'berlin', 'cairo'];
 const namespace = 'default';
-/** Long enough for a round, also for one that follows a failure. */
+/** Long enough for one reconcile round, including a round that follows a failure. */
 const WORK_MS = 1_300;
-/** Turns of all clusters in which everything must settle after the last fault. */
+/** The number of work periods that each cluster gets after the last fault, within which everything must converge. */
 const HEAL_TURNS = 12;
-/** The search does not return to a situation behind this number of steps. */
+/** The search does not return to a situation that is more than this many steps deep. */
 const STEPS_MAX = 40;
 
 const MARKS = {
@@ -60,7 +60,10 @@ export interface FederationSetup {
 
 export type FederationStep =
   | { do: 'change'; site: string; field: string; value: string }
-  /** The leader works until it is about to exceed `writes` writes. `hears`: it first gets the newest shared state. */
+  /**
+   * The leader works until it is about to exceed `writes` writes. With `hears`, it first receives the newest shared
+   * state.
+   */
   | { do: 'work'; site: string; writes: number; hears: boolean }
   | { do: 'time-out' | 'arrive' | 'cut' | 'exclude'; site: string }
   | { do: 'fail-over'; site: string; rewound: number }
@@ -72,7 +75,7 @@ export interface FederationCode {
   mutation?: FederationMutation | undefined;
 }
 
-/** The logs of clusters in which the object has just been spread. */
+/** The logs of the clusters just after the object has been propagated. */
 interface Formed {
   shared: Entry[];
   own: Map<string, Entry[]>;
@@ -104,7 +107,7 @@ export function federationWorld(code: FederationCode): World<FederationSetup, Fe
 
 const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
 
-/** Runs `act` outside of any promise, where the host can settle all that follows from an event. */
+/** Runs `act` outside any promise, so that the host can settle all consequences of an event. */
 const once = (host: SimHost, act: () => void): Promise<void> =>
   host.loop(() => {
     act();
@@ -256,7 +259,7 @@ class FederationRun implements Run<FederationStep> {
         site.isCut = !site.isCut;
         return true;
       case 'exclude':
-        // A cluster that may not read a Secret any more cannot report its changes. The manual says so.
+        // A cluster that may no longer read a Secret cannot report its changes to it. The manual documents this limit.
         if (this.#setup.kind === 'Secret' || site.name === this.#setup.home) return false;
         if (changesOf(this.#shown(site) ?? {}).length > 0) mark(MARKS.leaving);
         this.#exclude(this.#excluded === site.name ? undefined : site.name);
@@ -355,7 +358,7 @@ class FederationRun implements Run<FederationStep> {
       return `${seen.get(values)} ${notes} ${waits} ${Math.min(site.strays.length, 1)}`;
     });
     const isTaking = this.#ground.sites.get(this.#setup.home)!.held !== undefined;
-    // With rivals nearly any outcome is right.
+    // With concurrent writes almost any outcome is valid, so states without them score higher.
     const isClear = [...this.#histories.values()].every(({ winners }) => winners.length === 1);
     return { name: `${edits} ${isClear} ${traits.join()}`, worth: (isTaking && edits > 0 ? 4 : 1) * (isClear ? 4 : 1) };
   }

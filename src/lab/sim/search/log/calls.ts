@@ -1,4 +1,7 @@
-/** Draws the calls of the world `log`. All bytes follow from index and term, so whatever a start finds can be checked. */
+/**
+ * Draws the calls of the `log` world. All bytes are derived from index and term, so whatever recovery finds can be
+ * verified.
+ */
 import type { Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createPrng, type Prng } from '../../random.ts';
 import { pick } from '../modelled.ts';
@@ -10,7 +13,7 @@ const CONFIGURATION_BYTES = new TextEncoder().encode(JSON.stringify(CONFIGURATIO
 export const isSameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
   a.length === b.length && a.every((byte, at) => byte === b[at]);
 
-/** Some entries are all zeros, as the unwritten end of a segment is. */
+/** Returns the data of an entry. Some entries are all zeros, like the unwritten end of a segment. */
 export function dataOf({ index, term, type }: Omit<Entry, 'data'>, length: number): Uint8Array {
   return type === 'configuration' ? CONFIGURATION_BYTES : new Uint8Array(length).fill((index * term) % 16);
 }
@@ -27,7 +30,7 @@ export const metaAt = ({ index, term }: { index: number; term: number }): Snapsh
   configurationIndex: 1,
 });
 
-/** A vote, new entries, or entries of a new term in the place of uncommitted ones. */
+/** Draws an append: a vote, new entries, or entries of a new term that replace uncommitted ones. */
 export function drawAppend(state: LogState, entryBytesMax: number, prng: Prng): Append {
   const { hardState } = state;
   const last = lastIndexOf(state);

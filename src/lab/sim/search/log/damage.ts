@@ -1,4 +1,4 @@
-/** Damages one place in the files of a log at rest, and checks what the tools of `kontiki recover` make of it. */
+/** Damages one spot in the files of a closed log, and checks how the `kontiki recover` tools handle it. */
 import { isSnapshot, segmentIdOf } from '#src/consensus/wal/names.ts';
 import { salvageLog } from '#src/consensus/wal/salvage.ts';
 import { measureSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
@@ -17,7 +17,9 @@ export interface Damage {
   name: string;
   kind: 'a flipped bit' | 'an unreadable sector' | 'a zeroed sector';
   offset: number;
-  /** The checksums of a snapshot can put it right: one bit, and not in the length of a block. */
+  /**
+   * True if a snapshot's checksums can repair the damage: a single flipped bit that is not in a block's length field.
+   */
   isMendable: boolean;
 }
 
@@ -41,7 +43,10 @@ export function damage({ names }: DiskMedium, { snapshot }: LogState, prng: Prng
   return { name, kind, offset, isMendable };
 }
 
-/** A wrong length is guessed only for blocks of the store's usual size, and for the last one. */
+/**
+ * Returns true if the offset is in a block length that salvage cannot guess. Salvage guesses lengths only for blocks of
+ * the store's usual size and for the last block.
+ */
 function isInLength(chunks: readonly Uint8Array[], offset: number): boolean {
   let start = 0;
   for (const { length } of chunks.slice(0, -1)) {
@@ -51,7 +56,10 @@ function isInLength(chunks: readonly Uint8Array[], offset: number): boolean {
   return false;
 }
 
-/** The last copy of a log is salvaged whole if it is sound. With one flipped bit its snapshot still has every byte. */
+/**
+ * Checks that the last surviving copy of a log is salvaged completely if it is undamaged, and that one flipped bit
+ * costs no byte of its snapshot.
+ */
 export async function checkSalvage(machine: LogMachine, state: LogState, done: Damage | undefined): Promise<void> {
   const { place, disk } = machine;
   const names = await disk.list(DIRECTORY);

@@ -1,4 +1,4 @@
-/** The machine of the world `log`: a disk that outlives the processes that open the log on it. */
+/** The machine of the `log` world: a disk that outlives the processes that open the log on it. */
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { createWorld, type NodeClock } from '../../clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '../../disk.ts';
@@ -9,16 +9,16 @@ import { demand } from '../modelled.ts';
 
 export const DIRECTORY = 'raft';
 export const CAPACITY_BYTES = 8 * 2 ** 20;
-/** No call of the log takes this long on a disk that answers. */
+/** The time limit for a call to the log. No call takes this long on a working disk. */
 const CALL_MS_MAX = 60_000;
 
-/** Undefined: the process died first. */
+/** The result of a call; undefined if the process died first. */
 export type Ending<T> = { value: T } | { error: unknown } | undefined;
 
 export class LogMachine extends HostedStage {
   readonly world = createWorld();
   disk!: SimDisk;
-  /** What the last process has left; undefined while one runs. */
+  /** The disk content that the last process left; undefined while a process is running. */
   medium: DiskMedium | undefined;
   #clock!: NodeClock;
   readonly #seed: number;
@@ -33,10 +33,10 @@ export class LogMachine extends HostedStage {
   }
 
   protected check(): void {
-    // The checks are those of the steps.
+    // Nothing is checked per event, because the steps run their own checks.
   }
 
-  /** Starts a process on what the last one has left, with a disk that has no faults. */
+  /** Starts a process on the disk content that the last one left, with no disk faults. */
   boot(medium = this.medium): void {
     this.#boots += 1;
     const prng = createPrng(this.#seed, `disk/${this.#boots}`);
@@ -57,7 +57,7 @@ export class LogMachine extends HostedStage {
     this.#clock.revoke();
   }
 
-  /** The place of the log, for the tools that only read it. */
+  /** The options that locate the log, for the tools that only read it. */
   get place(): Pick<WalOptions, 'disk' | 'log' | 'directory' | 'clusterId' | 'nodeId'> {
     return { disk: this.disk, log: createSimLog(this.#clock), directory: DIRECTORY, clusterId: 'sim', nodeId: 'n1' };
   }
@@ -79,7 +79,7 @@ export class LogMachine extends HostedStage {
     return ending;
   }
 
-  /** The same for a call that has no reason to fail. */
+  /** Like `finish`, but for a call that must succeed: returns its value or throws. */
   async value<T>(call: Promise<T>): Promise<T> {
     const ending = await this.finish(call);
     if (ending === undefined || 'error' in ending) throw ending?.error ?? new Error('the process has died');

@@ -1,4 +1,4 @@
-/** The log again, without a disk: what each call means. */
+/** A reference model of the write-ahead log, without a disk, which defines the effect of each call. */
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { Recovered } from '#src/consensus/wal/wal.ts';
 
@@ -27,7 +27,7 @@ export function afterSnapshot({ hardState, entries }: LogState, meta: SnapshotMe
   };
 }
 
-/** Everything but the bytes of the entries. */
+/** Describes a log's state, omitting the data of its entries. */
 export function describeLog({
   hardState: { currentTerm, votedFor, commitIndex },
   snapshot,

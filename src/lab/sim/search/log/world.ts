@@ -1,6 +1,6 @@
 /**
- * The world `log`: the write-ahead log alone, against a model. Its disk fails in every way that the port declares, is damaged at rest,
- * and loses its power in any call, also during a start or a repair.
+ * The `log` world: the write-ahead log on its own, checked against a model. Its disk fails in every way that the port
+ * declares, is corrupted at rest, and can lose power during any call, including recovery and repair.
  * Read next: model.ts, calls.ts (the workload), machine.ts, damage.ts.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -54,7 +54,7 @@ interface LogSizes {
   entryBytesMax: number;
 }
 
-/** Long enough for the log to note its end and to prepare its files. */
+/** Long enough for the log to record its end position and to preallocate its files. */
 const REST_MS = 200;
 const SPARES_MAX = 11;
 const FILLER = 'filler';
@@ -103,15 +103,15 @@ class LogUser implements Subject<Kind> {
   readonly #host: SimHost & { close(): void };
   readonly #machine: LogMachine;
   readonly #sizes: LogSizes;
-  /** Undefined while no process runs. */
+  /** The open log; undefined while no process is running. */
   #wal: Wal | undefined;
-  /** What a start may find. While the log is open there is one state, which has been acknowledged. */
+  /** The states that recovery may validly find. While the log is open there is only one, the acknowledged state. */
   #possible: LogState[] = [EMPTY_LOG];
-  /** The repair that a start must report: up to this index, 0 for none, or undefined if either is right. */
+  /** The index up to which recovery must report a repair; 0 for no repair, or undefined if either is valid. */
   #repairTo: number | undefined = 0;
-  /** The same for a torn write whose loss is in doubt. */
+  /** The doubt about a torn write that recovery must report. */
   #doubt: Recovered['doubt'];
-  /** The disk of this process has been given a fault, so calls may fail. */
+  /** True if a fault was injected into this process's disk, so that calls may fail. */
   #isFaulty = false;
   #highestIndex = 0;
 
@@ -178,7 +178,10 @@ class LogUser implements Subject<Kind> {
     return false;
   }
 
-  /** After a failed sync nobody knows what the disk has, so a failure in the upkeep of files must end the log, too. */
+  /**
+   * Runs a file maintenance call. After a failed sync the disk's content is unknown, so a maintenance failure must fail
+   * the log too.
+   */
   async #maintain(wal: Wal, call: Promise<unknown>, prng: Prng): Promise<void> {
     let hasFailed = false;
     call.catch(() => (hasFailed = true));
@@ -192,7 +195,10 @@ class LogUser implements Subject<Kind> {
     return committed.length === 0 ? undefined : metaAt(pick(committed.slice(-3), prng));
   }
 
-  /** Up to three appends at once, maybe while a snapshot is saved. A start finds them in order, and the snapshot or not. */
+  /**
+   * Makes up to three concurrent appends, possibly while a snapshot is saved. Recovery must find them in order, with or
+   * without the snapshot.
+   */
   async #write(wal: Wal, prng: Prng, meta?: SnapshotMeta): Promise<void> {
     const states = [this.#state];
     let acknowledged = 0;
@@ -224,7 +230,10 @@ class LogUser implements Subject<Kind> {
     });
   }
 
-  /** A leader's snapshot, whose first transfer may break off or bring wrong bytes. The second one continues where that ended. */
+  /**
+   * Receives a leader's snapshot. The first transfer may be interrupted or carry wrong bytes, and the second resumes
+   * where it ended.
+   */
   async #receiveSnapshot(wal: Wal, prng: Prng): Promise<void> {
     const machine = this.#machine;
     const before = this.#state;
@@ -270,9 +279,9 @@ class LogUser implements Subject<Kind> {
   async #endRepair(wal: Wal, prng: Prng): Promise<void> {
     this.#doubt = undefined;
     const isEnded = await this.#call(Promise.all([wal.endRepair(), wal.endDoubt()]), prng);
-    // A log that has failed skips the work. The next start then repairs or doubts once more, which is safe.
+    // A failed log skips this work. The next recovery then repeats the repair or the doubt, which is safe.
     this.#repairTo = isEnded && !wal.stats().failed ? 0 : undefined;
-    // A start sees the torn write again until another one has taken its place.
+    // Recovery keeps seeing the torn write until another write has overwritten it.
     if (!isEnded || !(await this.#call(wal.append({ hardState: this.#state.hardState }), prng))) return;
     this.#machine.crash('power');
     const { doubt } = await this.#start(prng);
@@ -287,7 +296,7 @@ class LogUser implements Subject<Kind> {
     this.#machine.crash(prng.chance(0.5) ? 'power' : 'process');
   }
 
-  /** Opens the log. The first attempts may die or meet a fault of the disk. */
+  /** Opens the log. The first attempts may crash or hit a disk fault. */
   async #open(prng: Prng, options: Partial<WalOptions> = {}): Promise<{ wal: Wal; recovered: Recovered } | Fault> {
     const machine = this.#machine;
     for (;;) {
@@ -326,7 +335,7 @@ class LogUser implements Subject<Kind> {
     demand(possible.includes(found), 'Durability', `a start finds ${found}\nand not ${possible.join('\nor ')}`);
   }
 
-  /** Continues with what a start has found, and checks its bytes. Returns false if the snapshot is reported as damaged. */
+  /** Adopts the recovered state and verifies its bytes. Returns false if the snapshot is reported as damaged. */
   async #adopt({ wal, recovered }: { wal: Wal; recovered: Recovered }): Promise<boolean> {
     this.#wal = wal;
     this.#possible = [recovered];
@@ -361,7 +370,10 @@ class LogUser implements Subject<Kind> {
     return this.#wal!;
   }
 
-  /** Damage is either harmless or reported. A repair keeps term and vote, and knows how far the lost entries went. */
+  /**
+   * Checks that damage is either harmless or reported, and that a repair preserves the term and vote and knows how far
+   * the lost entries reached.
+   */
   async #damage(prng: Prng): Promise<void> {
     const machine = this.#machine;
     await this.#restartAndRest(prng);
@@ -400,7 +412,7 @@ class LogUser implements Subject<Kind> {
       `after ${what} the repair ends at ${recovered.repairTo}, before ${owed}`,
     );
     demand(await this.#adopt(opened), 'Repair', `after ${what} and its repair the snapshot cannot be read`);
-    // Damage that was harmless is still there. It would fail a later write, or add to the next damage.
+    // Restore the undamaged disk, because harmless damage would fail a later write or add to the next damage.
     if (done?.kind === 'an unreadable sector' || isWhole) this.#returnTo(sound, { state, repairTo });
   }
 
@@ -414,7 +426,10 @@ class LogUser implements Subject<Kind> {
     this.#repairTo = repairTo;
   }
 
-  /** A well-formed file with other bytes, as from a backup of another member, is not taken for the snapshot. */
+  /**
+   * Checks that a well-formed file with different bytes, as from another member's backup, is not accepted as the
+   * snapshot.
+   */
   async #swapSnapshot(prng: Prng): Promise<void> {
     const machine = this.#machine;
     const wal = await this.#restartAndRest(prng);
@@ -429,7 +444,7 @@ class LogUser implements Subject<Kind> {
     this.#returnTo(sound, { state: this.#state, repairTo: this.#repairTo });
   }
 
-  /** The reserve has room for the snapshot that frees the log. */
+  /** Checks that on a full disk the reserved space is enough for the snapshot that frees the log. */
   async #snapshotOnFullDisk(prng: Prng): Promise<void> {
     const machine = this.#machine;
     const wal = await this.#restartAndRest(prng);
@@ -454,7 +469,7 @@ class LogUser implements Subject<Kind> {
     demand(isFault(opened, 'WAL_FOREIGN'), 'Recovery', "another node's log is not refused");
   }
 
-  /** Everything acknowledged outlasts a power cut, and a start leaves no file of unfinished work. */
+  /** Checks that everything acknowledged survives a power cut, and that recovery leaves no temporary files. */
   async #checkAtRest(prng: Prng): Promise<void> {
     const machine = this.#machine;
     machine.crash('power');

@@ -1,4 +1,7 @@
-/** Checks what is made of a copy of the store's state: a restore from a backup, a salvage, and a snapshot of damaged memory. */
+/**
+ * Checks the operations that copy the store's state: a restore from a backup, a salvage, and a snapshot of corrupted
+ * memory.
+ */
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, REVISION_JUMP, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
@@ -9,7 +12,7 @@ import { checkAllValues, refusalOf, textOf } from './reads.ts';
 import { ALL_KEYS, COUNTERS, KINDS, rangeOfKind } from './transactions.ts';
 import { eventsIn } from './watcher.ts';
 
-/** The same bytes, cut in other places. Each piece has memory of its own. */
+/** Yields the same bytes, split at different offsets. Each piece has its own buffer. */
 export function* recut(chunks: Iterable<Uint8Array>, prng: Prng): Generator<Uint8Array, void, void> {
   for (const chunk of chunks)
     for (let at = 0; at < chunk.length;) {
@@ -35,7 +38,10 @@ export function checkCountersAndLeases(store: Store, model: Model): void {
   demandEqual('Transactions', 'the list of leases', { found: listed(store.leases), wanted: listed(model.leases) });
 }
 
-/** A new life keeps the values and reuses no revision. An old watch continues only if both lives share its revision, and it missed nothing. */
+/**
+ * Checks that a restored store keeps the values and reuses no revision. An old watch may continue only if the original
+ * and the restored store share its revision and it has missed nothing.
+ */
 export function checkRestore(store: Store, model: Model, prng: Prng): void {
   const rule = 'Restores';
   const known = prng.below(store.revision + 1);
@@ -69,7 +75,7 @@ export function checkRestore(store: Store, model: Model, prng: Prng): void {
   });
 }
 
-/** A value that memory has changed must not get into a snapshot. */
+/** Checks that a value corrupted in memory does not get into a snapshot. */
 export function checkRot(store: Store, model: Model, prng: Prng): void {
   const keys = model.keys(ALL_KEYS.from, ALL_KEYS.to);
   if (keys.length === 0) return;
@@ -80,7 +86,10 @@ export function checkRot(store: Store, model: Model, prng: Prng): void {
   demand(copy.deepHash() !== store.deepHash(), 'Checksums', 'a changed value leaves the deep hash as it was');
 }
 
-/** A sound snapshot is salvaged whole. One wrong byte costs only the keys around it, and the loss is reported. */
+/**
+ * Checks that an undamaged snapshot is salvaged completely, and that one wrong byte loses only the nearby keys and is
+ * reported.
+ */
 export function checkSalvage(store: Store, model: Model, prng: Prng): void {
   const rule = 'Salvage';
   const pieces = [...recut(store.snapshot().chunks(), prng)];

@@ -1,4 +1,4 @@
-/** Encodes a batch on the way of a real proposal, and checks what the leader would check of it. */
+/** Encodes a batch the way a real proposal is encoded, and applies the leader's checks to it. */
 import type { BatchItem, CommandVersion, Transaction } from '#src/base/store/command.ts';
 import type { Arena } from '#src/consensus/store/bytes.ts';
 import {
@@ -21,7 +21,7 @@ function throws(act: () => void): boolean {
     act();
     return false;
   } catch {
-    // The leader refuses a proposal for any error of its check.
+    // The leader rejects a proposal if its check throws any error.
     return true;
   }
 }

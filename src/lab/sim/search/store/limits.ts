@@ -1,4 +1,4 @@
-/** Fills a store of its own up to one of its limits, which the model is too slow to reach. */
+/** Fills a separate store up to one of its limits, which the model is too slow to reach. */
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import type { Operation, TransactionResult } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';

@@ -1,4 +1,4 @@
-/** The store again, as simple as it can be: every event is kept, and nothing is encoded. */
+/** A minimal reference model of the store: it retains every event and encodes nothing. */
 import type { Condition, Operation, StoreEvent, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { LEASE_ID_LENGTH_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '#src/consensus/store/leases.ts';
 
@@ -17,7 +17,7 @@ const decoder = new TextDecoder();
 
 export class Model {
   floor = 0;
-  /** The event of revision r is at r - 1. */
+  /** All events. The event of revision r is at index r - 1. */
   readonly events: ModelEvent[] = [];
   counters = new Map<string, number>();
   leases = new Map<string, { ttlMs: number; renewedAt: number; keys: Set<string> }>();
@@ -126,7 +126,10 @@ export class Model {
     deleted.push(keys.length);
   }
 
-  /** Without `parts` the key is deleted. The event then has its last value, with the revision of the deletion in the gap. */
+  /**
+   * Writes a key, or deletes it if `parts` is undefined. A delete event carries the last value, with the deletion's
+   * revision between its head and tail.
+   */
   #write(key: string, parts: { head: string; tail: string } | undefined): void {
     for (const { keys } of this.leases.values()) keys.delete(key);
     const old = this.valueAt(key);

@@ -1,4 +1,4 @@
-/** Compares what a store answers with the model. */
+/** Compares the store's read results with the model. */
 import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { storedBytesOf } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -36,7 +36,7 @@ function demandValue(key: string, found: Value | undefined, wanted: ModelValue |
   demand(isSame, RULE, () => `${key} of revision ${found?.modRevision} is not the value of ${wanted?.modRevision}`);
 }
 
-/** All keys of the store have the values that the model has at this revision. */
+/** Checks that all keys of the store have the model's values at this revision. */
 export function checkAllValues(store: Store, model: Model, revision = store.revision): void {
   const { items } = store.range({ ...ALL_KEYS, ...WHOLE_RANGE });
   const wanted = model.keys(ALL_KEYS.from, ALL_KEYS.to, revision);
@@ -53,7 +53,7 @@ export function checkAllValues(store: Store, model: Model, revision = store.revi
   });
 }
 
-/** Reads a key and a range, at a revision that may be compacted or yet to come. */
+/** Checks a read of a key and of a range, at a revision that may be compacted or in the future. */
 export function checkRead(
   store: Store,
   { model, draw, prng }: { model: Model; draw: TransactionDraw; prng: Prng },

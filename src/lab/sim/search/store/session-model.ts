@@ -1,4 +1,4 @@
-/** The sessions of proposers again, as simple as they can be. */
+/** A minimal reference model of the proposers' sessions. */
 import type { Outcome } from '#src/base/store/command.ts';
 import { SESSION_WINDOW_SEQUENCES, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
 
@@ -23,7 +23,7 @@ export class SessionModel {
     this.#sessions.set(id, { newest: 0, outcomes: new Map(), ...known, usedAt: index });
   }
 
-  /** Undefined: the sequence has yet to be executed. */
+  /** Returns the outcome of a sequence number; undefined if it has not been executed yet. */
   outcomeOf(id: string, sequence: number): Outcome | undefined {
     const session = this.#sessions.get(id);
     if (session === undefined || sequence <= session.newest - SESSION_WINDOW_SEQUENCES) return { type: 'unknown' };

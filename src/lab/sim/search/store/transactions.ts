@@ -6,7 +6,7 @@ import { pick } from '../modelled.ts';
 import type { Model } from './model.ts';
 
 export interface StoreSizes {
-  /** With 1 every write goes to one hot key. */
+  /** The number of distinct keys. With 1, every write goes to one hot key. */
   keys: number;
   valueBytesMax: number;
 }
@@ -16,7 +16,7 @@ export interface KeyRange {
   to: string;
 }
 
-/** The last of them is seldom written, so its watches outlive compactions. */
+/** The key prefixes of the simulated kinds. The last is seldom written, so its watches outlive compactions. */
 export const KINDS = ['/registry/core/pods/', '/registry/apps/sets/', '/registry/core/quiet/'] as const;
 export const ALL_KEYS: KeyRange = { from: '', to: '\uffff' };
 export const COUNTERS = ['a', 'b', 'zähler'];
@@ -49,7 +49,7 @@ export class TransactionDraw {
     return pick([ALL_KEYS, rangeOfKind(pick(KINDS, prng)), { from, to }, { from, to: `${from}\0` }], prng);
   }
 
-  /** `hasLeases`: the command version allows them. */
+  /** Draws a transaction. `hasLeases` is true if the command version allows leases. */
   transaction({ hasLeases, term }: { hasLeases: boolean; term: number }): Transaction {
     const prng = this.#prng;
     return {

@@ -1,4 +1,7 @@
-/** A reader of one watch in the world `store`, which knows from the model what it must get. It may be as slow as it likes. */
+/**
+ * A reader of one watch in the `store` world, which uses the model to determine what it must receive. It may be
+ * arbitrarily slow.
+ */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
@@ -15,7 +18,7 @@ const EVENT_OVERHEAD_BYTES = eventBytes({ key: '', value: { bytes: [] } } as unk
 export const bytesOf = (events: readonly ModelEvent[]): number =>
   events.reduce((sum, { key, text }) => sum + key.length + text.length + EVENT_OVERHEAD_BYTES, 0);
 
-/** The events of a range above `after`, up to `through`. */
+/** Returns the events of a key range with revisions after `after`, up to and including `through`. */
 export const eventsIn = (model: Model, { from, to }: KeyRange, after: number, through = model.revision): ModelEvent[] =>
   model.events.slice(after, through).filter(({ key }) => key >= from && key < to);
 
@@ -32,7 +35,7 @@ export class Watcher {
   #isWaiting = false;
   #isCancelled = false;
   #answer: Answer | undefined;
-  /** The store's state was replaced by one that it does not continue. */
+  /** True if the store's state was replaced by one that does not continue its history. */
   #isDoubted = false;
 
   constructor(store: Store, model: Model, options: Parameters<Store['watch']>[0]) {
@@ -63,7 +66,7 @@ export class Watcher {
     this.read();
   }
 
-  /** Call it when the promises of a step have settled. */
+  /** Checks the watch's latest result. Call this when the promises of a step have settled. */
   check(): void {
     const answer = this.#answer;
     this.#answer = undefined;

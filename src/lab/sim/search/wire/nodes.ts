@@ -1,4 +1,4 @@
-/** The processes of the world `wire`: real wires on the simulated connections of the tier `nodes`. */
+/** The processes of the `wire` world: real wires on the simulated connections of the `nodes` tier. */
 import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
@@ -37,7 +37,7 @@ export class WireNodes extends HostedStage {
   }
 
   protected check(): void {
-    // The callers check what they get.
+    // Nothing is checked per event, because the callers check their own results.
   }
 
   async identityOf(commonName: string, organizations: string[] = []): Promise<LinkIdentity> {
@@ -57,7 +57,7 @@ export class WireNodes extends HostedStage {
     return { clock, transport, log: createSimLog(clock), incarnation: `start-${this.#starts}` };
   }
 
-  /** By default the node has the name of its machine. */
+  /** Starts a wire on a machine. By default the node has the name of its machine. */
   async start(machine: string, options: Partial<WireOptions> = {}): Promise<WireProcess> {
     const ports = this.boot(machine);
     const { self = machine } = options;
@@ -81,12 +81,12 @@ export class WireNodes extends HostedStage {
     clock.revoke();
   }
 
-  /** For checks inside callbacks, which must not throw into the wire. */
+  /** Reports a violation without throwing. It is meant for callbacks, which must not throw into the wire. */
   expect(holds: boolean, message: string): void {
     if (!holds) this.report({ kind: 'answer', message });
   }
 
-  /** Lets time pass, until a check has failed at the latest. */
+  /** Lets `ms` pass, stopping early if a check fails. */
   async rest(ms: number): Promise<void> {
     await this.until(() => this.violations.length > 0, ms);
   }

@@ -1,4 +1,7 @@
-/** Processes with a valid certificate that are not servers of this cluster. Each gets what is open to its kind, and nothing else. */
+/**
+ * Checks processes that have a valid certificate but are not servers of this cluster. Each may use only what is open to
+ * its kind.
+ */
 import { isFault } from '#src/base/fault.ts';
 import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
 import { CLIENT_ORGANIZATION, connectClient } from '#src/consensus/wire/client-links.ts';
@@ -22,7 +25,7 @@ export function serveOutsiders({ wire }: WireProcess): void {
   wire.onStream(`${AGENT_STREAM}.for-agent`, (_from, _header, stream) => Promise.resolve(stream.end()));
 }
 
-/** The answers to some calls: a text, `opened` for a stream, or the code of a fault. */
+/** Returns the result of each call: a text, `opened` for a stream, or a fault code. */
 async function answersTo(nodes: WireNodes, calls: Promise<unknown>[]): Promise<string[]> {
   const answers: string[] = [];
   for (const [at, call] of calls.entries())
@@ -34,7 +37,10 @@ async function answersTo(nodes: WireNodes, calls: Promise<unknown>[]): Promise<s
   return answers;
 }
 
-/** Starts a node on a machine of its own, which dials the server and sends it a message that the server must not get. */
+/**
+ * Starts an outside node on its own machine, which dials the server and sends a message that the server must not
+ * receive.
+ */
 async function visit(nodes: WireNodes, server: string, options: Partial<WireOptions>): Promise<WireProcess> {
   const visitor = await nodes.start('outside', options);
   visitor.wire.setAddress(server, addressOf(server));
@@ -84,7 +90,9 @@ export async function checkAgent(nodes: WireNodes, { wire: { self: server }, wir
   await nodes.rest(timeoutMs);
 }
 
-/** `withdraw` makes the server refuse all clients' certificates, or accept them again. */
+/**
+ * Checks the admission of a client. `withdraw` makes the server reject all client certificates, or accept them again.
+ */
 export async function checkClient(
   nodes: WireNodes,
   server: string,

@@ -9,7 +9,10 @@ import type { WireNodes, WireProcess } from './nodes.ts';
 import type { Exchanges } from './traffic.ts';
 
 export const STREAM_METHOD = 'snapshot';
-/** The ending of each side, by what the handler does. A handler that refuses has no side. */
+/**
+ * The expected ending of each side, keyed by the handler's behaviour. A handler that rejects the stream has no side of
+ * its own.
+ */
 const ENDINGS = {
   completes: 'done',
   'is slow to begin': 'done',
@@ -20,7 +23,7 @@ const ENDINGS = {
   'is unknown': 'WIRE_REFUSED',
 };
 const LENGTHS = [0, 1, 5000, 5000, WINDOW_BYTES, 2 * WINDOW_BYTES + 1];
-/** Longer than a link may stay silent, so only its pings keep it open. */
+/** A pause longer than a link may stay idle, so that only its pings keep it open. */
 const LONG_PAUSE_MS = 7000;
 const PATTERN = Uint8Array.from({ length: 3 * WINDOW_BYTES }, (_, at) => at % 251);
 
@@ -37,7 +40,7 @@ interface Plan {
   readonly behaviour: keyof typeof ENDINGS;
   readonly up: Flow;
   readonly down: Flow;
-  /** Whether the caller's exchange was disturbed. */
+  /** Returns true if a fault has disturbed the caller's exchange. */
   readonly isDisturbed: () => boolean;
 }
 
@@ -58,7 +61,7 @@ export class Streams {
       if (behaviour === 'refuses') throw new Fault('SIM_REFUSED', 'refused', 'later');
       if (behaviour === 'is slow to begin') await pause(process.clock, LONG_PAUSE_MS);
       if (behaviour === 'cancels' || behaviour === 'fails after its first byte') {
-        await stream.write(PATTERN.subarray(0, 1)).catch(() => undefined); // The caller judges a failure.
+        await stream.write(PATTERN.subarray(0, 1)).catch(() => undefined); // A failed write is checked on the caller's side.
         if (behaviour === 'cancels') return stream.cancel('enough');
         throw new Fault('SIM_REFUSED', 'failed', 'later');
       }

@@ -1,4 +1,4 @@
-/** The messages and requests of the world `wire`, and the promises of the port Peers about them. */
+/** The messages and requests of the `wire` world, and checks of the guarantees that the Peers port gives for them. */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
@@ -11,16 +11,16 @@ export const METHOD = 'ask';
 /** Longer than any exchange takes on a network without faults. */
 export const ROUND_TRIP_MS_MAX = 1500;
 
-/** Something that a process has begun, and that must end. */
+/** A message, request or stream that a process has started and that must complete. */
 export interface Exchange {
   readonly what: string;
   readonly caller: WireProcess;
-  /** A fault has happened since shortly before it began, so it may fail. */
+  /** True if a fault has occurred since shortly before the exchange began, so that it may fail. */
   isDisturbed: boolean;
 }
 
 export class Exchanges extends Set<Exchange> {
-  /** No fault has happened since all links were seen to work. */
+  /** True if no fault has occurred since all links were last seen working. */
   isCalm = false;
 
   begin(what: string, caller: WireProcess): Exchange {
@@ -50,7 +50,7 @@ export class Traffic {
   /** Messages that were sent without a fault, by number. */
   readonly #owed = new Map<number, Exchange>();
   readonly #executed = new Set<number>();
-  /** Requests that failed as never sent. */
+  /** The requests whose error said that they were never sent. */
   readonly #unsent = new Set<number>();
   #count = 0;
 
@@ -96,7 +96,7 @@ export class Traffic {
     }
   }
 
-  /** A message may be lost in a fault. */
+  /** Stops expecting the pending messages, because a fault may lose them. */
   forgiveMessages(): void {
     for (const exchange of this.#owed.values()) this.#exchanges.delete(exchange);
     this.#owed.clear();

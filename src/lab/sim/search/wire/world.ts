@@ -1,6 +1,6 @@
 /**
- * The world `wire`: the links of three servers, without replicas. Connections break, go silent and carry garbage; processes restart. In
- * between, and while there is no fault, every message, request and stream must succeed.
+ * The `wire` world: the links of three servers, without replicas. Connections break, stop responding and carry garbage,
+ * and processes restart. Whenever no fault is active, every message, request and stream must succeed.
  * Read next: traffic.ts and streams.ts (the workload and its checks), outsiders.ts (admission), nodes.ts.
  */
 import type { PeerState } from '#src/base/ports/peers.ts';
@@ -70,10 +70,10 @@ class Servers implements Subject<Kind> {
   readonly #streams: Streams;
   readonly #latencyMs: number;
   readonly #processes = new Map<string, WireProcess>();
-  /** The links that each process was last seen to have, and has not been told the end of. */
+  /** For each process, the links that it was last seen to have and whose closing has not been reported to it. */
   readonly #seen = new Map<WireProcess, Set<string>>();
   #isWithdrawn = false;
-  /** Nothing shows that the other side has lost an idle bulk link, until a stream uses it. */
+  /** True if an idle bulk link may be dead. Nothing shows that the peer has lost such a link until a stream uses it. */
   #mayHaveDeadLinks = false;
   #hasHadFault = false;
 
@@ -104,7 +104,8 @@ class Servers implements Subject<Kind> {
       await nodes.rest(0);
       this.#checkLinks();
     } finally {
-      // A check in a callback stops the time, so it comes before whatever the step has made of that.
+      // A failed check in a callback stops the clock, so report it in preference to any error that this caused in the
+      // step.
       demand(nodes.violations.length === 0, 'Delivery', () => nodes.violations[0]!.message);
     }
     return `at ${name}, with ${other}; ${nodes.world.nowMs().toFixed(0)} ms, ${this.#exchanges.size} exchanges under way`;
@@ -183,7 +184,7 @@ class Servers implements Subject<Kind> {
     wire.setAddress(other, addressOf(other));
   }
 
-  /** A silent link is given up in time, and every end of a link is announced. */
+  /** Checks that an unresponsive link is closed in time, and that every closed link is reported. */
   #checkLinks(): void {
     for (const process of this.#processes.values()) {
       const seen = this.#seen.get(process)!;
@@ -197,7 +198,10 @@ class Servers implements Subject<Kind> {
     }
   }
 
-  /** Ends all faults. After `ms` every exchange is over, and every pair has a link that it has measured. */
+  /**
+   * Ends all faults, and checks that after `ms` every exchange is complete and every pair of servers has a measured
+   * link.
+   */
   async #mend(ms: number): Promise<void> {
     const nodes = this.#nodes;
     nodes.network.healAll();
@@ -237,7 +241,7 @@ class Servers implements Subject<Kind> {
     demand(isRight, 'Links', `without a fault ${process.machine} reports ${JSON.stringify(state)}`);
   }
 
-  /** A closed wire leaves no connection that its peers still use. */
+  /** Checks that a closed wire leaves no connection that its peers still use. */
   async #checkEnd(): Promise<void> {
     const nodes = this.#nodes;
     await this.#mend(RECOVERY_MS);

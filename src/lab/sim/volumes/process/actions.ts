@@ -1,4 +1,7 @@
-/** What users and administrators do with volumes. An action is repeated until it succeeds, so it ends once the faults have ended. */
+/**
+ * The actions of users and administrators on volumes. An action is retried until it succeeds, so it completes once the
+ * faults have ended.
+ */
 import { isFault } from '#src/base/fault.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { isForBackup } from '#src/volumes/record.ts';
@@ -13,7 +16,10 @@ import { isLost, readSnapshot } from './snapshots.ts';
 
 const CLAIMS_MAX = 3;
 const SNAPSHOTS_MAX = 4;
-/** CSI makes no smaller volumes. Smaller ones, which are cheaper to simulate, are made and grown by the requests behind its calls. */
+/**
+ * The smallest volume that CSI creates. Smaller volumes are cheaper to simulate, and are created and grown through the
+ * requests behind the CSI calls.
+ */
 const CSI_BYTES_MIN = 16 * REGION_BYTES;
 
 const rangeOf = (requiredBytes: number): CsiRequest['capacityRange'] => ({ requiredBytes, limitBytes: 0 });
@@ -102,7 +108,7 @@ export async function deleteClaim(sim: Sim, claim: Claim): Promise<void> {
   claim.end();
 }
 
-/** A new volume begins with a snapshot of this one, or with its present content. */
+/** Creates a new volume from a snapshot of this volume or from its current content. */
 async function clone(sim: Sim, from: Claim): Promise<void> {
   const names = [...from.snapshots.keys()].filter((name) => !isForBackup(name));
   const name = names.length > 0 && sim.prng.chance(0.6) ? sim.pick(names) : undefined;
@@ -128,7 +134,7 @@ async function clone(sim: Sim, from: Claim): Promise<void> {
   claim.wantedOn = sim.pick(sim.nodes).name;
 }
 
-/** A new volume is filled from a backup. An attempt may break off, and the next one has other content. */
+/** Fills a new volume from a backup. An attempt may be interrupted, and the next attempt has different content. */
 async function fill(sim: Sim): Promise<void> {
   const regions = Math.min(sim.setup.regions, 4);
   const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: true, bytes: regions * REGION_BYTES });
@@ -145,7 +151,7 @@ async function fill(sim: Sim): Promise<void> {
       if (isBroken) yield { offset: 1, bytes: Buffer.alloc(PAGE_BYTES, 1) };
     }
     const volume = { id: claim.id, bytes: claim.bytes, copies: sim.setup.copies };
-    // An attempt whose answer was lost may have succeeded.
+    // An attempt whose response was lost may have succeeded.
     if (sim.record(claim.id)?.formatted === true) return;
     try {
       await sim.server().inNode(({ content }) => content.fill(volume, pieces()));
@@ -175,7 +181,7 @@ export async function grow(sim: Sim, claim: Claim): Promise<void> {
   claim.bytes = bytes;
 }
 
-/** The cluster refuses an order that is not safe. The administrator then gives up. */
+/** Orders a copy to be added or removed. If the cluster rejects the order as unsafe, the administrator gives up. */
 export async function order(sim: Sim, { id }: Claim, what: { add: string } | { remove: string }): Promise<void> {
   await sim.controller.order(id, what).catch((error: unknown) => {
     if (!isFault(error, 'VOLUME_COPIES')) sim.failed(error);
@@ -193,7 +199,7 @@ export function upgrade(sim: Sim): void {
 const snapshotOf = (sim: Sim, { snapshots }: Claim): string | undefined =>
   snapshots.size === 0 ? undefined : sim.pick([...snapshots.keys()]);
 
-/** Those that change what a claim has wait for each other. */
+/** The actions that change a claim, which must not overlap with each other. */
 export const EXCLUSIVE: readonly Action[] = ['snapshot', 'drop-snapshot', 'clone', 'grow', 'delete'];
 
 export const ACT: Record<Action, (sim: Sim, claim: Claim) => Promise<void> | void> = {

@@ -1,4 +1,7 @@
-/** Requests that must be refused, and must change nothing: from confused callers, and from an agent that exceeds its rights. */
+/**
+ * Requests that must be rejected and must change nothing: from confused callers, and from an agent that exceeds its
+ * permissions.
+ */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import { Links } from '#src/volumes/process/links.ts';
@@ -17,7 +20,7 @@ export async function refused(sim: Sim, what: string, code: string, work: Promis
   sim.expectEqual(`the outcome of ${what}`, outcome, code);
 }
 
-/** The claim's Pod runs on n1. */
+/** Sends all the invalid requests. The claim's Pod must be running on n1. */
 export async function badRequests(sim: Sim, claim: Claim): Promise<void> {
   await badCalls(sim, claim);
   await badChanges(sim, claim);
@@ -66,7 +69,7 @@ async function badCalls(sim: Sim, { id: volumeId, capability }: Claim): Promise<
     ['VOLUME_UNKNOWN', 'Node/NodeStageVolume', { volumeId: 'missing', ...paths }],
     ['VOLUME_ARGUMENT', 'Controller/CreateSnapshot', { sourceVolumeId: volumeId, parameters: { fast: 'yes' } }],
     ['VOLUME_UNKNOWN', 'Controller/CreateSnapshot', { sourceVolumeId: 'missing', name: 'bad' }],
-    // These are repeated calls, or come too late.
+    // These calls are repeated or late, and must still succeed.
     ['success', 'Controller/ControllerUnpublishVolume', { volumeId, nodeId: 'n2' }],
     ['success', 'Controller/ControllerUnpublishVolume', { volumeId: 'missing', nodeId: 'n2' }],
     ['success', 'Controller/DeleteVolume', { volumeId: 'missing' }],

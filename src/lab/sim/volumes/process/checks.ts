@@ -8,14 +8,17 @@ import { valueIn } from './ledger.ts';
 import { VOLUMES, type SimNode } from './node.ts';
 import { isLost, readSnapshot } from './snapshots.ts';
 
-/** Covers a writer's and a kubelet's timeouts, one after the other, and the pause between two repairs of an unused volume. */
+/**
+ * The time allowed for recovery. It covers a writer's timeout, a kubelet's timeout, and the pause between two repairs
+ * of an unused volume.
+ */
 const HEAL_MS = 720_000;
 const CALM_MS = 90_000;
 const LOSSES = ['', 'the loss of', 'any node may be lost', 'any 2 nodes may be lost'];
 
 export const copyFolder = (id: string): string => `${VOLUMES}/copies/${id}`;
 
-/** Waits until `lacking` names nothing. */
+/** Waits until `lacking` returns undefined. */
 export async function until(sim: Sim, lacking: () => string | undefined, withinMs = CALM_MS): Promise<void> {
   const backoff = new Backoff({ firstMs: 100, maxMs: 3000 });
   for (let waitedMs = 0; ;) {
@@ -28,7 +31,7 @@ export async function until(sim: Sim, lacking: () => string | undefined, withinM
   }
 }
 
-/** Waits until all is in order, and checks it. No fault may be under way. */
+/** Waits until all volumes have converged, and checks them. No fault may be active. */
 export async function settle(sim: Sim, isBusy = (): boolean => false): Promise<void> {
   const claims = (): Claim[] => [...sim.claims.values()];
   const lacking = (): string | undefined =>
@@ -82,7 +85,7 @@ function lackingOf(sim: Sim, claim: Claim): string | undefined {
     const wanted = record.snapshots.flatMap((one) => (one.nodes?.includes(node) ? [one.id] : []));
     if (held.toSorted().join() !== wanted.toSorted().join())
       return shown(`has the snapshots ${held.join()} on ${node}`);
-    // The newest one stays while older ones need it.
+    // One extra folder is allowed, because the newest snapshot's files remain while older snapshots need them.
     const folders = ['cuts', 'snapshots'].flatMap((name) => disk.namesIn(`${copyFolder(id)}/${name}`));
     const isLeak = folders.length > wanted.length + Math.min(1, wanted.length);
     if (isLeak && !sim.hasHadDiskFault) return `${node} keeps the files of deleted snapshots of ${id}`;
@@ -105,7 +108,7 @@ function lackingOn(sim: Sim, { name, running, process, release, kernel }: SimNod
   return links === peers.size ? undefined : `${name} has ${links} links to ${peers.size} nodes with copies`;
 }
 
-/** In-sync copies are equal, and hold what was flushed. */
+/** Checks that the in-sync copies are equal and hold everything that was flushed. */
 function checkCopies(sim: Sim, claim: Claim): void {
   const { id, ledger, pod } = claim;
   const record = sim.record(id)!;
@@ -118,7 +121,8 @@ function checkCopies(sim: Sim, claim: Claim): void {
     const text = (): string => files.map(({ node }, at) => `${values[at]} on ${node}`).join(', ');
     if (!values.every((value) => possible.includes(value)))
       sim.fail('lost', `page ${page} of ${id} is ${text()}, and not ${possible.join(' or ')}`);
-    // After the crash of a writer, the next one makes the copies equal.
+    // Copies may differ after a writer's crash until the next writer resyncs them, so compare them only while a Pod
+    // runs.
     else if (pod !== undefined && values.some((value) => value !== values[0]))
       sim.fail('diverged', `page ${page} of ${id} is ${text()}`);
   }
@@ -137,7 +141,7 @@ function checkCopies(sim: Sim, claim: Claim): void {
     sim.expectEqual(`the number of writes to ${id} that hold memory`, pod.device.file?.lent.size, 0);
 }
 
-/** Each snapshot is read whole on one node, and as differences on another. */
+/** Reads each snapshot completely on one node, and as a diff on another. */
 async function checkSnapshots(sim: Sim, claim: Claim): Promise<void> {
   const lost = [...claim.snapshots.keys()].filter((name) => isLost(sim, claim, name));
   const shown = lost.filter((name) => !isForBackup(name));

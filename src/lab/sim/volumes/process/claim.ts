@@ -1,4 +1,7 @@
-/** A volume as Kubernetes uses it: the attacher and the kubelets call CSI until its Pod runs where it is wanted. */
+/**
+ * A volume as Kubernetes uses it: the attacher and the kubelets call CSI until the volume's Pod runs on the desired
+ * node.
+ */
 import { createLoop } from '#src/base/loop.ts';
 import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import type { SimCluster } from './cluster.ts';
@@ -8,21 +11,21 @@ import type { SimNode } from './node.ts';
 import { Pod } from './pod.ts';
 
 const LOOK_MS = 400;
-/** The attacher detaches a volume from a node that does not answer after this time. */
+/** The time after which the attacher force-detaches a volume from an unresponsive node. */
 const FORCE_MS = 4000;
 
 export interface TakenSnapshot {
-  /** What it may hold. After its first read, exactly what it holds. */
+  /** The contents that the snapshot may hold. After its first read, this is exactly what it holds. */
   contents: Contents;
-  /** Snapshots of one volume are taken in this order. */
+  /** The position of the snapshot in the order in which its volume's snapshots were taken. */
   order: number;
 }
 
 /** A kubelet's state for one volume. It is stored, so it outlives a power cut. */
 interface Kubelet {
-  /** What it last heard from the cluster. */
+  /** True if, by the kubelet's last information from the cluster, the Pod should run on this node. */
   wants: boolean;
-  /** It has called NodeStageVolume, whatever the outcome, and no NodeUnstageVolume has succeeded since. */
+  /** True if NodeStageVolume was called, whatever its outcome, and no NodeUnstageVolume has succeeded since. */
   mayBeStaged: boolean;
   isBusy: boolean;
   pod?: Pod | undefined;
@@ -35,17 +38,17 @@ export class Claim {
   readonly isBlock: boolean;
   readonly ledger = new Ledger();
   readonly snapshots = new Map<string, TakenSnapshot>();
-  /** The volume exists and has its first content. */
+  /** True once the volume exists and has its initial content. */
   isReady = false;
-  /** The size that was asked for. */
+  /** The requested size. */
   bytes: number;
   wantedOn: string | undefined;
   attachedTo: string | undefined;
-  /** The Pod sends no requests. */
+  /** If true, the Pod sends no requests. */
   isPaused = false;
-  /** No kubelet calls the volume process. */
+  /** If true, no kubelet calls the volume process. */
   isKubeletAway = false;
-  /** An action is under way that must not overlap with others of its kind (actions.ts). */
+  /** True while an exclusive action is in progress (actions.ts). */
   isChanging = false;
   isDeleting = false;
   readonly #sim: Sim;
@@ -72,18 +75,18 @@ export class Claim {
     this.#sim.claims.delete(this.id);
   }
 
-  /** The kubelet's state went back with its machine, to a time when it may have had the volume. */
+  /** Rolls a kubelet's state back with its machine, to a time when it may have had the volume staged. */
   rollBack(node: SimNode): void {
     this.#kubelets.get(node)!.mayBeStaged = true;
   }
 
-  /** The Pod that runs where it is wanted. */
+  /** The Pod that is running on the desired node, if any. */
   get pod(): Pod | undefined {
     const pod = this.wantedOn === undefined ? undefined : this.#kubelets.get(this.#sim.node(this.wantedOn))!.pod;
     return pod?.hasCrashed === false && !pod.isReplaced && !pod.isUnstoppable ? pod : undefined;
   }
 
-  /** Nothing is left to attach, mount or unmount. */
+  /** True if nothing is left to attach, mount or unmount. */
   get isSettled(): boolean {
     const isDone = ([{ name }, { mayBeStaged, isBusy }]: [SimNode, Kubelet]): boolean =>
       !isBusy && (name === this.wantedOn ? this.pod?.device.bytes === this.bytes : !mayBeStaged);
@@ -143,7 +146,8 @@ export class Claim {
     const { pod, wants, mayBeStaged } = kubelet;
     if (!wants) return mayBeStaged ? this.#unmount(node, kubelet) : undefined;
     if (pod === undefined) return this.#mount(node, kubelet);
-    // It stays in the API until it is fenced, so it has no successor before that, on this node either.
+    // An unstoppable Pod stays in the API until it is fenced, so it has no successor before then, not even on this
+    // node.
     if (pod.isUnstoppable) return this.#unmount(node, kubelet);
     const mount = node.kernel.mounts.get(this.#paths.targetPath);
     // The volume process unmounts a file system that has failed. A Pod that got an error from a block device is replaced.

@@ -1,6 +1,6 @@
 /**
- * Machines with real volume processes (node.ts) around the real records and their controller. The store commits after a short delay:
- * consensus has worlds of its own.
+ * Simulated machines with real volume processes (node.ts), around the real volume records and their controller. The
+ * store commits after a short delay; consensus is tested in other worlds.
  * Read next: claim.ts (a volume in use), actions.ts and stories.ts (what happens), checks.ts (what must hold).
  */
 import { Backoff } from '#src/base/backoff.ts';
@@ -28,10 +28,10 @@ import type { ProcessSetup } from './setup.ts';
 const MEND_MS = 10_000;
 /** A request to a cluster that cannot be reached fails after this time. */
 const UNREACHABLE_MS = 2000;
-/** The texts of errors that only a mistake in the code causes. Such an error may have been caught and logged. */
+/** Matches the messages of errors that only a bug can cause. Such an error may have been caught and logged. */
 const MISTAKE = /invariant:|Cannot (read|set|destructure)|is not (a function|iterable)|out of (range|bounds)/;
 
-/** What the cluster and a Pod know of a claim (claim.ts). */
+/** The parts of a claim that the cluster and a Pod use (claim.ts). */
 export interface ClaimState {
   readonly id: string;
   readonly ledger: Ledger;
@@ -46,21 +46,25 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   readonly network: SimVolumeNetwork;
   readonly nodes: SimNode[];
   readonly claims = new Map<string, Claim>();
-  /** The process of the users and of Kubernetes' own parts. Nothing cuts it off. */
+  /** The process in which users and Kubernetes' own components run. It is never cut off. */
   readonly outside = new Life('', this.world.clock());
-  /** Nodes that reach neither the cluster nor other nodes; only the cluster; only other nodes. */
+  /**
+   * The nodes that are cut off: from everything (`all`), from other nodes (`links`), or from the cluster (`cluster`).
+   */
   readonly cutOff = { all: new Set<string>(), links: new Set<string>(), cluster: new Set<string>() };
-  /** Nodes that count as away for so long that their copies are replaced. */
+  /** The nodes that count as unreachable for so long that their copies are replaced. */
   readonly longAway = new Set<string>();
-  /** The chance that a change of a record is stored and its answer lost. */
+  /** The probability that a record change is stored but its response is lost. */
   lostAnswerChance = 0;
-  /** No fault has happened since everything was last found in order, so no request of a Pod may fail. */
+  /** True if no fault has occurred since the last successful check, so that no Pod request may fail. */
   isCalm = true;
-  /** Disks have failed or lost files since then, so snapshots may be lost. */
+  /** True if disks have failed or lost files since the last successful check, so that snapshots may be lost. */
   mayLoseSnapshots = false;
-  /** A copy was damaged behind the back of its process, and is not repaired yet. */
+  /** True if a copy was damaged without its process knowing, and has not been repaired yet. */
   isHarmed = false;
-  /** A disk has failed in this run. Files that could not be deleted then stay until their copy is opened again. */
+  /**
+   * True if a disk has failed in this run. Files that could not be deleted then remain until their copy is reopened.
+   */
   hasHadDiskFault = false;
   clusterId = 'cluster-1';
   records!: VolumeRecords;
@@ -118,7 +122,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     if (MISTAKE.test(line)) this.fail('mistake', line);
   }
 
-  /** A number that is used once in a run. */
+  /** Returns a number that is unique within the run. */
   next(): number {
     return (this.#counter += 1);
   }
@@ -131,19 +135,19 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     return this.nodes.find((node) => node.name === name)!;
   }
 
-  /** The last nodes are agents. */
+  /** Returns true for an agent. The highest-numbered nodes are the agents. */
   isAgent(node: string): boolean {
     return Number(node.slice(1)) > this.setup.nodes - this.setup.agents;
   }
 
-  /** A node on which the cluster's own work on volumes runs; one that is up, if there is one. */
+  /** Picks a server node, on which the cluster's own volume work runs. A node that is up is preferred. */
   server(): SimNode {
     const servers = this.nodes.filter(({ name }) => !this.isAgent(name));
     const up = servers.filter((node) => node.process?.csi !== undefined && this.reaches(node.name));
     return this.pick(up.length > 0 ? up : servers);
   }
 
-  /** The node is running and reaches the cluster. */
+  /** Returns true if the node is running and can reach the cluster. */
   reaches(name: string): boolean {
     return this.node(name).running !== undefined && !this.cutOff.all.has(name) && !this.cutOff.cluster.has(name);
   }
@@ -177,7 +181,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     return undefined;
   }
 
-  /** The caller of a slow call gives up, and the call continues. */
+  /** Waits for a call with a random timeout. The call itself continues after the timeout. */
   async impatient<T>(call: Promise<T>): Promise<T> {
     const late = this.sleep(this.pick([30, 3000, 120_000])).then(() => {
       throw new Fault('CSI_TIMEOUT', 'the call takes too long', 'later');
@@ -185,7 +189,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     return await Promise.race([call, late]);
   }
 
-  /** A call has failed. Only faults and the errors of the system may reach a caller. */
+  /** Handles a failed call. Only Faults and system errors may reach a caller; anything else is a bug. */
   failed(error: unknown): void {
     if (error instanceof Error && 'code' in error) this.logged('caller', error.message);
     else this.fail('mistake', (error instanceof Error && error.stack) || messageOf(error));
@@ -196,7 +200,10 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     return [...this.#log.entries];
   }
 
-  /** The cluster continues from an older state, under a new id. Running nodes restart; their volume processes continue. */
+  /**
+   * Restores the cluster to an older state, under a new id. Running nodes restart, but their volume processes keep
+   * running.
+   */
   restore(entries: readonly Entry[]): void {
     const running = this.nodes.filter((node) => node.running !== undefined);
     for (const node of running) node.stop();
@@ -205,7 +212,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     for (const node of running) node.start();
   }
 
-  /** The cluster, as the node with this process asks it. */
+  /** Returns the cluster interface used by the node with this process. */
   clusterFor(life: Life): VolumesCluster {
     const { node, clock } = life;
     let mark: string | undefined;
@@ -225,7 +232,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     };
   }
 
-  /** As src/node/volumes.ts has it. */
+  /** Computes the mark of the current records in the same way as src/node/volumes.ts. */
   #markNow(): string | undefined {
     const revision = 2 * this.#log.store.revision + Math.min(1, this.claims.size);
     if (this.#mark?.revision !== revision) {

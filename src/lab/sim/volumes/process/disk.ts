@@ -8,20 +8,20 @@ const TOTAL_BYTES = 1024 ** 3;
 /** How long a blocking call takes on a disk that is not quick. */
 const BLOCKED_MS = 1.5;
 
-/** `names` are all calls with a path. */
+/** The kinds of disk call. `names` covers all calls that take a path. */
 export type DiskCall = 'read' | 'write' | 'sync' | 'names';
 
 const errorOf = (code: string, what: string): SystemError => Object.assign(new Error(`${code}: ${what}`), { code });
 
 export class SimVolumeDisk {
   isFull = false;
-  /** Others use this much of the disk. */
+  /** The bytes of the disk that other programs use. */
   takenBytes = 0;
-  /** These calls fail with EIO, with this chance. */
+  /** If set, this kind of call fails with EIO with this probability. */
   failing: { call: DiskCall; chance: number } | undefined;
-  /** Added to each call that does not block. */
+  /** An extra delay for each non-blocking call. */
   slowMs = 0;
-  /** False: blocking calls take time. */
+  /** If false, blocking calls take virtual time. */
   isQuick = true;
   canPunch = true;
   /** Called before each change of a name and each sync, when a crash does the most harm. */
@@ -61,7 +61,9 @@ export class SimVolumeDisk {
     return this.isFull ? 0 : Math.max(0, TOTAL_BYTES - used);
   }
 
-  /** All that is not synced is lost with this chance. No process may be running. */
+  /**
+   * Simulates a power cut, in which each unsynced change is lost with probability `chance`. No process may be running.
+   */
   losePower(chance: number): void {
     this.#boots += 1;
     this.#journal.losePower(this.#prng, chance);
@@ -86,7 +88,9 @@ export class SimVolumeDisk {
     this.#journal.sync(folder);
   }
 
-  /** The port of a process with this clock. Calls that have not finished when it ends have no effect. */
+  /**
+   * Returns the port for a process with this clock. Calls that are unfinished when the process exits have no effect.
+   */
   portFor(clock: NodeClock, opened = new Set<OpenFile>()): VolumeDisk {
     let blockedMs = 0;
     clock.charge(() => {
@@ -158,7 +162,7 @@ export class SimVolumeDisk {
           this.#journal.change([...this.#parentOf(to), file]);
         }),
       remove: async (path) => {
-        // One call for each name, so that a crash can leave a part.
+        // Each name is removed by a separate call, so that a crash can leave a partial removal.
         const remove = async (below: string): Promise<void> => {
           for (const name of this.namesIn(below)) await remove(`${below}/${name}`);
           await change(below, () => this.find(below) && this.#journal.change([...this.#parentOf(below), undefined]));

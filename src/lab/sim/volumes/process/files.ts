@@ -5,7 +5,7 @@ export const PAGE_BYTES = 4096;
 /** A page that takes space and holds zeros. Pages never change, so files and images share them. */
 const ZERO_PAGE = Buffer.alloc(PAGE_BYTES);
 
-/** Undefined is a hole. */
+/** The content of a page; undefined is a hole. */
 type Page = Buffer | undefined;
 export type Inode = File | Folder;
 
@@ -13,12 +13,15 @@ export class File {
   readonly pages = new Map<number, Buffer>();
   bytes = 0;
   modifiedMs = 0;
-  /** The disk gives it when the file is first asked for it. */
+  /** The file's identity, which the disk assigns when it is first requested. */
   identity: string | undefined;
   #durableBytes = 0;
-  /** What the disk holds of the pages that were changed since the last sync. */
+  /** The on-disk content of the pages that were changed since the last sync. */
   readonly #unsynced = new Map<number, Page>();
-  /** The same for pages that a failed sync has marked as clean. Reads still find the new content in the cache. */
+  /**
+   * The on-disk content of the pages that a failed sync has marked as clean. Reads still find the new content in the
+   * cache.
+   */
   readonly #dropped = new Map<number, Page>();
 
   durablePage(index: number): Page {
@@ -61,7 +64,7 @@ export class File {
     return count;
   }
 
-  /** Only whole pages become holes. */
+  /** Punches a hole. Only whole pages become holes. */
   punch(at: number, length: number): void {
     for (let from = at; from < Math.min(at + length, this.bytes);) {
       const index = Math.floor(from / PAGE_BYTES);
@@ -78,7 +81,7 @@ export class File {
     this.bytes = bytes;
   }
 
-  /** Returns the function that finishes the sync. It covers only what is written by now. */
+  /** Begins a sync that covers only what has been written so far. Returns the function that completes it. */
   beginSync(): () => void {
     const covered = [...this.#unsynced.keys()].map((index) => [index, this.pages.get(index)] as const);
     const { bytes } = this;
@@ -91,7 +94,10 @@ export class File {
     };
   }
 
-  /** Linux marks the pages as clean, whether they have reached the disk or not, so no later sync writes them. */
+  /**
+   * Simulates a failed sync. Linux marks the pages as clean whether or not they reached the disk, so no later sync
+   * writes them.
+   */
   failSync(prng: Prng): void {
     for (const [index, page] of this.#unsynced) if (prng.chance(0.5)) this.#dropped.set(index, page);
     this.#unsynced.clear();
@@ -103,7 +109,7 @@ export class File {
     this.#dropped.clear();
   }
 
-  /** Each page that is not synced is lost with this chance. */
+  /** Simulates a power cut, in which each unsynced page is lost with probability `chance`. */
   losePower(prng: Prng, chance: number): void {
     this.#evict();
     for (const [index, page] of this.#unsynced) if (prng.chance(chance)) this.#put(index, page);
@@ -120,7 +126,7 @@ export class File {
     this.pages.set(index, page);
   }
 
-  /** With `isDurable`, without what is not synced. */
+  /** Copies the file. With `isDurable`, unsynced changes are left out. */
   clone(isDurable: boolean): File {
     const file = new File();
     for (const [index, page] of this.pages) file.pages.set(index, page);
@@ -150,10 +156,13 @@ export class Folder {
   modifiedMs = 0;
 }
 
-/** A name gets this inode, or is removed. */
+/** A directory change: binds a name to an inode, or removes the name if the inode is undefined. */
 export type NameChange = readonly [folder: Folder, name: string, inode: Inode | undefined];
 
-/** Changes of names reach the disk in order within each folder, and in any order otherwise. The two halves of a rename stay together. */
+/**
+ * The journal of name changes. They reach the disk in order within each folder, and in any order across folders. The
+ * two halves of a rename stay together.
+ */
 export class Journal {
   #pending: (readonly NameChange[])[] = [];
 
@@ -166,7 +175,10 @@ export class Journal {
     this.#commit(new Set([folder]), () => false);
   }
 
-  /** Each change is lost with this chance, unless a later one that is kept depends on it. The caller then resets the folders. */
+  /**
+   * Simulates a power cut. Each change is lost with probability `chance`, unless a surviving later change depends on
+   * it. The caller then resets the folders.
+   */
   losePower(prng: Prng, chance: number): void {
     this.#commit(new Set(), () => !prng.chance(chance));
     this.#pending = [];
@@ -190,14 +202,14 @@ function put(entries: Map<string, Inode>, name: string, inode: Inode | undefined
   else entries.set(name, inode);
 }
 
-/** The inode and all below it. A file with several names comes once. */
+/** Returns the inode and everything below it. A file with several names appears once. */
 export function inodesIn(inode: Inode, found = new Set<Inode>()): Set<Inode> {
   found.add(inode);
   if (inode instanceof Folder) for (const child of inode.entries.values()) inodesIn(child, found);
   return found;
 }
 
-/** A `snapshot` of the disk lacks what is not synced. A `backup` has what programs see, in other files. */
+/** The kinds of disk image. A `snapshot` lacks unsynced data. A `backup` holds what programs see, in new files. */
 export type ImageKind = 'snapshot' | 'backup';
 
 export function cloneTree(inode: Inode, kind: ImageKind, clones = new Map<Inode, Inode>()): Inode {

@@ -1,16 +1,16 @@
 /**
- * What each page of a volume may hold. A write fills its pages with its own number, so any page says which write it comes from. The first
- * page belongs to the file system and is left out.
+ * Tracks the values that each page of a volume may hold. A write fills its pages with its own number, so every page
+ * identifies the write that it came from. The first page belongs to the file system and is not tracked.
  */
 import { PAGE_BYTES } from './files.ts';
 
-/** One write to one page. The value 0 is zeros. */
+/** One write to one page. The value 0 stands for a page of zeros. */
 export interface Version {
   readonly page: number;
   readonly value: number;
 }
 
-/** By page: the possible values. A page that is not listed holds zeros. */
+/** The possible values of each page, keyed by page number. An unlisted page holds zeros. */
 export type Contents = Map<number, number[]>;
 
 const ZEROS = Buffer.alloc(PAGE_BYTES);
@@ -25,7 +25,7 @@ export function pagesOf(first: number, count: number, value: number): Buffer {
   return data;
 }
 
-/** The number of the write whose bytes these are; -1 if no write had them for this page. */
+/** Returns the number of the write that produced these bytes; -1 if no write produced them for this page. */
 export function valueIn(page: number, bytes: Uint8Array | undefined): number {
   if (bytes === undefined || ZEROS.equals(bytes)) return 0;
   const data = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -36,7 +36,7 @@ export function valueIn(page: number, bytes: Uint8Array | undefined): number {
 
 export class Ledger {
   hasFlushed = false;
-  /** By page, the oldest first: the last flushed version, and those written since. */
+  /** The versions of each page, oldest first: the last flushed version and those written since. */
   #versions = new Map<number, Version[]>();
   /** Snapshots that are being taken. Each may contain any write that begins meanwhile. */
   readonly #windows = new Set<Contents>();
@@ -70,12 +70,15 @@ export class Ledger {
     this.hasFlushed = true;
   }
 
-  /** A new writer has found this value. The others never come back. */
+  /** Records the value that a new writer found in a page. The other possible values must never reappear. */
   found(page: number, value: number): void {
     if (this.#versions.has(page)) this.#versions.set(page, [{ page, value }]);
   }
 
-  /** Returns the function that closes the window, and gives what a snapshot taken within it may hold. */
+  /**
+   * Opens a time window for a snapshot. The returned function closes it and returns the contents that a snapshot taken
+   * within it may hold.
+   */
   openWindow(): () => Contents {
     const window = this.contents;
     this.#windows.add(window);

@@ -11,17 +11,17 @@ import type { Piece } from '#src/base/ports/volume-process.ts';
 import type { NodeClock, World } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 
-/** As in the real driver. */
+/** The same timeouts as in the real driver. */
 const CONNECT_MS = 5000;
 const SILENT_MS = 30_000;
 const RETRANSMIT_MS = 400;
 const FIRST_PORT = 7000;
 
-/** One process, from its start to its end. */
+/** One incarnation of a process, from its start to its exit. */
 export class Life {
   readonly node: string;
   readonly clock: NodeClock;
-  /** `isSilent`: the machine has lost power, so it closes no connection. */
+  /** Callbacks for the exit. `isSilent` is true if the machine lost power, so that it closes no connection. */
   readonly onEnd = new Set<(isSilent: boolean) => void>();
 
   constructor(node: string, clock: NodeClock) {
@@ -47,14 +47,14 @@ interface Server {
 }
 
 export class SimVolumeNetwork {
-  /** Packets between these two nodes are lost. */
+  /** Returns true if packets between these two nodes are lost. */
   isCut: (from: string, to: string) => boolean = () => false;
   readonly world: World;
   readonly prng: Prng;
   readonly #isAgent: (node: string) => boolean;
-  /** By address. */
+  /** The listening servers, keyed by address. */
   readonly #servers = new Map<string, Server>();
-  /** By node and path. */
+  /** The local sockets, keyed by node and path. */
   readonly #local = new Map<string, { life: Life; accept?: (end: End) => void; answerer?: () => Answerer }>();
   readonly #links = new Set<End>();
   #nextPort = FIRST_PORT;
@@ -132,7 +132,7 @@ export class SimVolumeNetwork {
     };
   }
 
-  /** Undefined if nothing listens at this path of the caller's machine. */
+  /** Connects to a local socket. Returns undefined if nothing listens at this path on the caller's machine. */
   dial(life: Life, path: string): Connection | undefined {
     const entry = this.#local.get(life.node + path);
     if (entry?.accept === undefined || entry.life.isOver) return undefined;
@@ -270,7 +270,7 @@ class End implements Connection {
     if (other === undefined) return;
     const isUnnoticed = isSilent || network.isCut(this.life.node, other.life.node);
     const delayMs = isUnnoticed ? network.prng.below(SILENT_MS) : network.delayMs();
-    // Within a machine nothing that was written is lost.
+    // Between processes on one machine, data that was already written is never lost.
     other.life.clock.outside(other.life.node === this.life.node ? delayMs + 50 : delayMs, () => other.close());
   }
 

@@ -63,7 +63,7 @@ export interface RunningProcess {
   life: Life;
   volumes: VolumesProcess;
   openFiles: Set<OpenFile>;
-  /** Set while it serves CSI. */
+  /** The CSI handlers; set while the process serves CSI. */
   csi?: CsiCalls | undefined;
 }
 
@@ -83,11 +83,11 @@ export class SimNode {
   running: RunningNode | undefined;
   /** The release that is installed. */
   release = 1;
-  /** The next successor fails to start. */
+  /** If true, the next successor process fails to start. */
   isReleaseBroken = false;
   readonly #sim: Surroundings;
   readonly #prng: Prng;
-  /** Of volume processes. During a handover there are two. */
+  /** The running volume processes. During a handover there are two. */
   readonly #lives = new Set<Life>();
 
   constructor(sim: Surroundings, name: string, prng: Prng) {
@@ -130,7 +130,7 @@ export class SimNode {
     client.start();
   }
 
-  /** The volume process continues. */
+  /** Stops the node. Its volume process keeps running. */
   stop(): void {
     this.running?.client.stop();
     this.running?.life.end();
@@ -148,7 +148,7 @@ export class SimNode {
     for (const life of [...this.#lives]) life.end();
   }
 
-  /** What is not synced is lost with this chance. `start` boots the machine again. */
+  /** Cuts the power. Each unsynced change is lost with probability `chance`. `start` boots the machine again. */
   losePower(chance: number): void {
     this.running?.life.end(true);
     this.running = undefined;
@@ -157,7 +157,7 @@ export class SimNode {
     this.kernel = this.#boot();
   }
 
-  /** A call of CSI, named as `Node/NodeStageVolume`. */
+  /** Makes a CSI call, named as in `Node/NodeStageVolume`. */
   async call<T = object>(name: string, request: Partial<CsiRequest>): Promise<T> {
     const { process } = this;
     const [service = '', method = ''] = name.split('/');
@@ -222,7 +222,7 @@ export class SimNode {
     return life;
   }
 
-  /** As src/cli/commands/volumes.ts does. */
+  /** Runs a volume process in the same way as src/cli/commands/volumes.ts. */
   #run(life: Life, inherited?: Inherited[]): void {
     const openFiles = new Set<OpenFile>();
     const log = (message: string): void => this.#sim.logged(this.name, message);

@@ -7,24 +7,27 @@ import { pagesOf, valueIn, type Version } from './ledger.ts';
 import { VOLUMES } from './node.ts';
 
 export const REGION_PAGES = REGION_BYTES / PAGE_BYTES;
-/** The largest request of the kernel. */
+/** The largest request that the kernel sends, in pages. */
 const PAGES_MAX = 64;
-/** More than a writer takes at once. */
+/** The size of a burst: more requests than a writer accepts at once. */
 const BURST = 300;
 
 export class Pod {
   readonly node: string;
   readonly device: Device;
-  /** A newer Pod has the volume. This one must change and read nothing any more. */
+  /** True if a newer Pod has the volume. This Pod must then no longer change or read anything. */
   isReplaced = false;
-  /** Its container engine is gone, so the kubelet unmounts its volume while it keeps writing (src/kubelet/abandonment.ts). */
+  /**
+   * True if the Pod's container engine is unreachable, so that the kubelet unmounts the volume while the Pod keeps
+   * writing (src/kubelet/abandonment.ts).
+   */
   isUnstoppable = false;
   flushes = 0;
   /** How often the volume process had the kernel write back this Pod's data. */
   writeBacks = 0;
   readonly #sim: SimCluster;
   readonly #claim: ClaimState;
-  /** What it has written or read, by page. */
+  /** The value that this Pod last wrote or read, keyed by page. */
   readonly #known = new Map<number, number>();
   readonly #unflushed = new Set<Version>();
   /** Pages with a request in flight. */
@@ -44,7 +47,7 @@ export class Pod {
     void this.#work();
   }
 
-  /** It has had an error that ends a program. */
+  /** True if the Pod has had an I/O error that would terminate a program. */
   get hasCrashed(): boolean {
     return this.device.hasFailed || this.device.isAborted;
   }
@@ -67,7 +70,7 @@ export class Pod {
     }
   }
 
-  /** Some requests at once, and perhaps a flush. */
+  /** Sends a few concurrent requests, followed by a flush if `flushes` is true. */
   async act(flushes: boolean): Promise<void> {
     const { prng } = this.#sim;
     const requests = Array.from({ length: 1 + prng.below(3) }, (_, at) => {
@@ -111,7 +114,7 @@ export class Pod {
     for (const page of pages) this.#busy.delete(page);
   }
 
-  /** The value 0 discards the pages. */
+  /** Writes `value` to a range of pages. The value 0 discards the pages. */
   async write(first: number, count: number, value: number): Promise<void> {
     await this.#request(first, count, async (pages) => {
       const { ledger } = this.#claim;
@@ -180,7 +183,7 @@ export class Pod {
     return true;
   }
 
-  /** A power cut at this moment would leave the flushed pages on every in-sync copy. */
+  /** Checks that a power cut at this moment would leave the flushed pages on every in-sync copy. */
   #checkDurable(versions: readonly Version[]): void {
     const { id, ledger } = this.#claim;
     const record = this.#sim.record(id);

@@ -1,6 +1,6 @@
 /**
- * The setups `process` of the search's world `volume`: the volume processes of some nodes, unchanged, with the controller of the records.
- * A run costs too much to be played again for each situation, so each setup gets one walk.
+ * The `process` setups of the search's `volume` world: the unmodified volume processes of a few nodes, with the
+ * controller of the volume records. A run is too expensive to replay for each situation, so each setup gets one walk.
  * Read next: cluster.ts.
  */
 import { Faults, type SimHost } from '../../engine.ts';
@@ -16,7 +16,7 @@ import type { Action, ProcessFault, ProcessSetup, ProcessStep } from './setup.ts
 import { tell } from './stories.ts';
 
 const LASTS_MS = [20, 300, 2000, 6000, 15_000, 30_000, 80_000];
-/** Longer than all the waits of a story together. */
+/** The time limit of a scenario, which is longer than all its waits together. */
 const STORY_MS = 7_200_000;
 
 type FaultStep = Extract<ProcessStep, { do: 'fault' }> & { atMs: number };
@@ -43,7 +43,7 @@ export function processWorld(
       regions: pick(prng, [2, 2, 3, 3, 3, 4, 16]),
       load: pick(prng, LOADS),
       hasFixedPorts: prng.chance(0.5),
-      // Only a few kinds, so that they meet each other.
+      // Enable only a few kinds of fault, so that they overlap often.
       faults: [...new Set([...some(prng, PROCESS_FAULTS, 3), pick<ProcessFault>(prng, ['kill', 'power'])])],
       actions: [...new Set<Action>([...some(prng, ACTIONS, 5), pick<Action>(prng, ['snapshot', 'move-pod'])])],
     }),
@@ -82,7 +82,7 @@ class ProcessRun implements Run<ProcessStep> {
     const sim = this.#sim;
     const { faults, actions } = sim.setup;
     yield { do: 'pass', ms: prng.below(3000) };
-    // It is cheap, and nothing else reaches the code that refuses.
+    // This scenario is cheap, and nothing else reaches the code that rejects requests.
     if (prng.chance(0.25)) yield { do: 'story', story: 'bad-requests' };
     for (let rounds = 1 + prng.below(3); rounds > 0; rounds -= 1) {
       const faultChance = pick(prng, [0, 0.3, 0.6]);

@@ -38,7 +38,7 @@ export const PROCESS_FAULTS = [
 ] as const;
 export type ProcessFault = (typeof PROCESS_FAULTS)[number];
 
-/** What users and administrators do. Each runs in the background, among the faults. */
+/** The actions of users and administrators. Each runs in the background, concurrently with the faults. */
 export const ACTIONS = [
   'move-pod',
   'stop-pod',
@@ -58,7 +58,10 @@ export const ACTIONS = [
 ] as const;
 export type Action = (typeof ACTIONS)[number];
 
-/** What would lose data by right if other faults came on top. Each runs alone, and checks its own outcome. */
+/**
+ * The scenarios that could legitimately lose data if combined with other faults. Each runs alone and checks its own
+ * outcome.
+ */
 export const STORIES = [
   'lost-files',
   'all-files-lost',
@@ -79,7 +82,7 @@ export interface ProcessSetup {
   kind: 'process';
   seed: number;
   nodes: number;
-  /** This many of the nodes are agents. */
+  /** The number of nodes that are agents. */
   agents: number;
   copies: number;
   regions: number;
@@ -91,11 +94,11 @@ export interface ProcessSetup {
 
 export type ProcessStep =
   | { do: 'pass'; ms: number }
-  /** With `afterChanges`, the fault waits for that many changes of names and syncs on the node's disk. */
+  /** Injects a fault. With `afterChanges`, the fault waits for that many name changes and syncs on the node's disk. */
   | { do: 'fault'; kind: ProcessFault; node: string; lastsMs: number; afterChanges?: number }
   | { do: 'act'; action: Action }
   | { do: 'story'; story: Story }
-  /** All faults end, and everything has to be in order. */
+  /** Ends all faults, after which every volume must converge. */
   | { do: 'heal' };
 
 export const PROCESS_CASES: CaseRules = {

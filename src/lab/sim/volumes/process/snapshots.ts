@@ -8,13 +8,13 @@ import type { SimNode } from './node.ts';
 interface Reading {
   claim: Claim;
   name: string;
-  /** The node that is asked. */
+  /** The node from which the snapshot is read. */
   node: SimNode;
   /** An older snapshot that was read before: only the differences are fetched. */
   since?: string | undefined;
 }
 
-/** Faults: those of the read. */
+/** Reads a snapshot and checks its content. Faults: those of the read. */
 export async function readSnapshot(sim: Sim, { claim, name, node, since }: Reading): Promise<void> {
   const taken = claim.snapshots.get(name);
   const older = claim.snapshots.get(since ?? '');
@@ -43,7 +43,10 @@ export async function readSnapshot(sim: Sim, { claim, name, node, since }: Readi
   }
 }
 
-/** Whether no copy has this snapshot any more. Only a failing disk may cause that, but those of backups go with their copies. */
+/**
+ * Returns true if no copy has this snapshot any more. Only a failing disk may cause that, except that backup snapshots
+ * are deleted with their copies.
+ */
 export function isLost(sim: Sim, { id }: Claim, name: string): boolean {
   const snapshot = sim.record(id)?.snapshots.find((one) => one.id === name);
   const isGone = snapshot === undefined || snapshot.nodes?.length === 0;

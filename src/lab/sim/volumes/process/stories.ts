@@ -1,6 +1,6 @@
 /**
- * Events that would lose data by right if other faults came on top, or whose outcome is exactly known. Each begins when all is in order,
- * checks its own course, and ends with all in order again.
+ * Scenarios that could legitimately lose data if combined with other faults, or whose outcome is exactly known. Each
+ * starts from a healthy state, checks its own progress, and ends in a healthy state again.
  */
 import { isForBackup } from '#src/volumes/record.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
@@ -16,16 +16,16 @@ import { VOLUMES, type SimNode } from './node.ts';
 import type { Story } from './setup.ts';
 import { readSnapshot } from './snapshots.ts';
 
-/** A process has compared its copies with the records, and the leader has its report. */
+/** The time within which a process compares its copies with the records and the leader receives its report. */
 const NOTICED_MS = 25_000;
-/** A copy that no record names is removed. */
+/** The time within which a copy that no record names is removed. */
 const FORGOTTEN_MS = 85_000;
-/** A scrub has read every region of a small volume. */
+/** The time within which a scrub reads every region of a small volume. */
 const SCRUBBED_MS = 1_000_000;
 
 const holdersOf = (sim: Sim, { id }: Claim): SimNode[] => sim.record(id)!.copies.map(({ node }) => sim.node(node));
 
-/** Moves the Pod, which then writes and flushes. Without a node, the Pod ends. */
+/** Moves the Pod to a node, where it writes and flushes. If `node` is undefined, the Pod is stopped. */
 export async function runOn(sim: Sim, claim: Claim, node: SimNode | undefined): Promise<void> {
   claim.wantedOn = node?.name;
   const isMoved = (): boolean => (node === undefined ? claim.isSettled : claim.pod?.device.bytes === claim.bytes);
@@ -37,7 +37,7 @@ async function stopPods(sim: Sim): Promise<void> {
   for (const claim of sim.claims.values()) await runOn(sim, claim, undefined);
 }
 
-/** Afterwards the volume has data, and at least two copies. */
+/** Ensures that the volume has data and at least two copies. */
 async function replicate(sim: Sim, claim: Claim): Promise<void> {
   await runOn(sim, claim, sim.node(claim.wantedOn ?? sim.pick(sim.nodes).name));
   if (holdersOf(sim, claim).length === 1) await sim.retry(() => sim.controller.order(claim.id, { add: '' }));
@@ -49,7 +49,10 @@ function harm(sim: Sim): void {
   sim.isHarmed = true;
 }
 
-/** A copy that no record names would come back after a restore, as a volume that was found. So this waits until there is none. */
+/**
+ * Backs up the cluster's state. It first waits until every copy is named by a record, because an unnamed copy would
+ * reappear as a found volume after a restore.
+ */
 async function backUp(sim: Sim): Promise<Entry[]> {
   const hasUnnamed = ({ name, disk }: SimNode): boolean =>
     disk.namesIn(`${VOLUMES}/copies`).some((id) => sim.record(id)?.copies.some(({ node }) => node === name) !== true);
@@ -57,7 +60,7 @@ async function backUp(sim: Sim): Promise<Entry[]> {
   return sim.backup();
 }
 
-/** An administrator deletes the copies that are set aside. */
+/** Deletes the set-aside copies, as an administrator would. */
 export async function discardAll(sim: Sim, { id }: Claim): Promise<void> {
   for (const { node } of sim.view(id)!.setAside ?? [])
     await sim.retry(() => sim.controller.choose(sim.record(id)!, { discard: node }));
@@ -82,7 +85,10 @@ async function loseFiles(sim: Sim, claim: Claim): Promise<void> {
   await sim.sleep(NOTICED_MS);
 }
 
-/** The files of the only copy are deleted while they are open. The Pod continues, and a second copy saves the data. */
+/**
+ * Scenario: the files of the only copy are deleted while they are open. The Pod continues, and a second copy saves the
+ * data.
+ */
 async function loseOpenFiles(sim: Sim, claim: Claim): Promise<void> {
   const { id } = claim;
   const [holder, ...others] = holdersOf(sim, claim) as [SimNode, ...SimNode[]];
@@ -98,7 +104,10 @@ async function loseOpenFiles(sim: Sim, claim: Claim): Promise<void> {
   await sim.retry(() => sim.controller.order(id, { add: '' }));
 }
 
-/** The volume must not start again as an empty one. It continues when the files are put back. */
+/**
+ * Scenario: the files of all copies are lost. The volume must not restart empty, and must continue when the files are
+ * put back.
+ */
 async function loseAllFiles(sim: Sim, claim: Claim): Promise<void> {
   const { id } = claim;
   await runOn(sim, claim, sim.pick(sim.nodes));
@@ -115,7 +124,7 @@ async function loseAllFiles(sim: Sim, claim: Claim): Promise<void> {
   }
   const waits = !restarts || sim.prng.chance(0.5);
   await sim.sleep(waits ? NOTICED_MS : 0);
-  // A process that still had the files open may have saved the data. The check after the story compares it.
+  // A process that still had the files open may have saved the data. The check after the scenario compares it.
   if (!restarts && holders.length > 1 && !sim.view(id)!.loss.startsWith('its data is gone')) return;
   if (waits) {
     const { loss, copies } = sim.view(id)!;
@@ -144,14 +153,14 @@ async function rot(sim: Sim, claim: Claim): Promise<void> {
   const file = victim.disk.fileAt(`${copyFolder(claim.id)}/data`)!;
   sim.isHarmed = true;
   file.rot(page * PAGE_BYTES + sim.prng.below(PAGE_BYTES));
-  // Otherwise the scrub finds it.
+  // Usually a read finds the damage; otherwise the scrub must find it.
   if (sim.prng.chance(0.6)) await claim.pod?.readAll();
   const isRotten = (): boolean => valueIn(page, file.pages.get(page)) < 0;
   await until(sim, () => (isRotten() ? `page ${page} on ${victim.name} is not repaired` : undefined), SCRUBBED_MS);
   await sim.sleep(NOTICED_MS);
 }
 
-/** A machine goes back to a snapshot of its disk, or the folder of one copy to a backup. */
+/** Scenario: a machine is rolled back to a snapshot of its disk, or the folder of one copy to a backup. */
 async function rollBack(sim: Sim, claim: Claim): Promise<void> {
   const kind = sim.pick(['snapshot', 'snapshot', 'backup'] as const);
   await replicate(sim, claim);
@@ -166,7 +175,7 @@ async function rollBack(sim: Sim, claim: Claim): Promise<void> {
   if (sim.prng.chance(0.3)) await runOn(sim, claim, undefined);
   harm(sim);
   const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutPower(sim, victim) : undefined;
-  // The volume goes on meanwhile, and records only these writes as missed.
+  // The volume stays in use meanwhile, and records only these writes as missed by the victim.
   if (boot !== undefined && sim.prng.chance(0.6))
     await runOn(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
   victim.disk.putBack(path, image);
@@ -175,7 +184,7 @@ async function rollBack(sim: Sim, claim: Claim): Promise<void> {
   await sim.sleep(NOTICED_MS);
 }
 
-/** `kontiki volume verify` compares the copies, also of a volume that is not in use. */
+/** Scenario: `kontiki volume verify` compares the copies, even of a volume that is not in use. */
 async function verify(sim: Sim, claim: Claim): Promise<void> {
   await replicate(sim, claim);
   const holders = holdersOf(sim, claim);
@@ -187,7 +196,7 @@ async function verify(sim: Sim, claim: Claim): Promise<void> {
   sim.expectEqual('the answered request', [verified?.request, verified?.unreadable], [verifyRequest ?? 1, 0]);
 }
 
-/** A copy that is behind and cannot be opened is set aside, and built again. */
+/** Scenario: a copy that is behind and cannot be opened is set aside and rebuilt. */
 export async function damageHead(sim: Sim, claim: Claim): Promise<SimNode> {
   await replicate(sim, claim);
   const [victim, other] = holdersOf(sim, claim) as [SimNode, SimNode];
@@ -210,14 +219,17 @@ export async function damageHead(sim: Sim, claim: Claim): Promise<SimNode> {
 async function damageAndDiscard(sim: Sim, claim: Claim): Promise<void> {
   const victim = await damageHead(sim, claim);
   if (sim.prng.chance(0.6)) return await discardAll(sim, claim);
-  // It goes with its volume.
+  // A set-aside copy must be deleted together with its volume.
   await create(sim);
   await deleteClaim(sim, claim);
   await sim.sleep(FORGOTTEN_MS);
   sim.expectEqual('what is set aside of a deleted volume', victim.disk.namesIn(`${VOLUMES}/set-aside/${claim.id}`), []);
 }
 
-/** The cluster is restored from a backup while all nodes run. The volumes lose nothing, not even those that the backup lacks. */
+/**
+ * Scenario: the cluster is restored from a backup while all nodes are running. No volume loses data, not even a volume
+ * that the backup lacks.
+ */
 async function restore(sim: Sim, claim: Claim): Promise<void> {
   const backup = await backUp(sim);
   if (sim.prng.chance(0.5)) await grow(sim, claim);
@@ -236,7 +248,10 @@ async function restore(sim: Sim, claim: Claim): Promise<void> {
   for (const { id } of sim.claims.values()) sim.expectEqual('what is set aside', sim.view(id)!.setAside, undefined);
 }
 
-/** The cluster is restored while the only node with the newest writes is away, so the volume gets two histories. Neither is lost. */
+/**
+ * Scenario: the cluster is restored while the only node with the newest writes is unreachable, so the volume gets two
+ * histories. Neither may be lost.
+ */
 async function fork(sim: Sim, claim: Claim): Promise<void> {
   const { id, ledger } = claim;
   await replicate(sim, claim);
@@ -278,7 +293,7 @@ async function fork(sim: Sim, claim: Claim): Promise<void> {
   await discardAll(sim, claim);
 }
 
-/** A copy that comes later fetches the snapshots, and keeps them when the first copy is removed. */
+/** Scenario: a copy that is added later fetches the snapshots, and keeps them when the first copy is removed. */
 async function addLateCopy(sim: Sim, claim: Claim): Promise<void> {
   const { id } = claim;
   const order = (what: Parameters<typeof sim.controller.order>[1]): Promise<unknown> => sim.controller.order(id, what);
@@ -310,7 +325,7 @@ async function addLateCopy(sim: Sim, claim: Claim): Promise<void> {
   await rotSnapshot(sim, claim, late);
 }
 
-/** The power fails while the node fetches a snapshot, or just after it has the first. */
+/** Cuts the node's power while it is fetching a snapshot, or just after it has fetched the first one. */
 async function interruptFetch(sim: Sim, { id }: Claim, node: SimNode): Promise<void> {
   const isFetching = (): string | undefined => node.disk.namesIn(`${copyFolder(id)}/snapshots`)[0];
   for (let count = 0; count < 600 && isFetching() === undefined; count += 1) await sim.sleep(5);
@@ -318,7 +333,7 @@ async function interruptFetch(sim: Sim, { id }: Claim, node: SimNode): Promise<v
   cutPower(sim, node)();
 }
 
-/** A damaged part of a fetched snapshot is an error, and is never returned. */
+/** Checks that reading a damaged part of a fetched snapshot fails, and never returns the damaged data. */
 async function rotSnapshot(sim: Sim, claim: Claim, node: SimNode): Promise<void> {
   const snapshot = sim.record(claim.id)!.snapshots.findLast(({ id }) => !isForBackup(id))!;
   const folder = `${copyFolder(claim.id)}/snapshots/${snapshot.mark}`;
@@ -330,7 +345,7 @@ async function rotSnapshot(sim: Sim, claim: Claim, node: SimNode): Promise<void>
   file.rot(PAGE_BYTES);
 }
 
-/** The writer's node fails for long. Each case has its own way back. */
+/** Scenario: the writer's node has a long outage. Each kind of outage has its own recovery path. */
 async function outage(sim: Sim, claim: Claim): Promise<void> {
   await replicate(sim, claim);
   const node = sim.node(claim.wantedOn!);
@@ -382,7 +397,7 @@ async function outage(sim: Sim, claim: Claim): Promise<void> {
   }
 }
 
-/** All space comes back, and in the end the processes exit. */
+/** Scenario: all volumes are deleted. All their space must be freed, and the volume processes must finally exit. */
 async function deleteAll(sim: Sim): Promise<void> {
   const claims = [...sim.claims.values()];
   for (const claim of claims) await runOn(sim, claim, sim.pick(sim.nodes));
