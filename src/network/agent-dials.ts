@@ -1,16 +1,20 @@
 /**
- * Which connections into its Pods a node accepts from agents. Agents without routes carry connections to Services over the links, and
- * need no others: these connections begin inside the Pod, behind its packet rules, as those of `kubectl port-forward` do.
+ * Decides which connections into its Pods a node accepts from agents. Agents without routes tunnel Service connections
+ * over the links, and need no other connections. The check matters because these connections originate inside the Pod,
+ * behind its packet rules, like those of `kubectl port-forward`.
  */
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { EndpointSlice } from '#src/api/objects/service.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import { directionsOf, selects } from './policy-rules.ts';
 
-/** Returns why the connection is refused; undefined if it is not. */
+/** Returns the reason for rejecting a connection; undefined if it is allowed. */
 export type RefusalOfDial = (place: { namespace: string; pod: string; port: number }) => string | undefined;
 
-/** It reads the copies that the proxy and the Pod network keep current. `hasPolicies`: this node enforces NetworkPolicies. */
+/**
+ * Creates the check, which reads the caches that the proxy and the Pod network keep current. `hasPolicies` is true if
+ * this node enforces NetworkPolicies.
+ */
 export function createAgentDials(cache: NodeCache, { hasPolicies }: { hasPolicies: boolean }): RefusalOfDial {
   const slices = cache.shared<EndpointSlice>('endpointSlices');
   const policies = cache.shared<NetworkPolicy>('networkPolicies');

@@ -1,6 +1,6 @@
 /**
- * Which load balancer addresses a machine answers for. Pure: every machine computes the same result from the same objects,
- * and when one fails its addresses spread over the others.
+ * Decides which load balancer addresses a machine announces. Pure: every machine computes the same result from the same
+ * objects, and when one machine fails its addresses are spread over the others.
  */
 import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
 import { forTraffic } from '#src/api/node-problems.ts';
@@ -18,7 +18,7 @@ interface AnnouncementFacts {
   slicesOf: (service: Service) => readonly EndpointSlice[];
 }
 
-/** The addresses that the machine at `own` answers for. */
+/** Returns the addresses that the machine with the address `own` announces. */
 export function announcedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
   if (own === undefined || facts.pool.length === 0) return [];
   const healthy = forTraffic(
@@ -31,7 +31,8 @@ export function announcedBy(own: string | undefined, facts: AnnouncementFacts): 
     if (ips.length === 0) return [];
     const nodes = able(service, healthy, facts);
     return ips.filter((ip) => {
-      // Another machine that answers for it would take it away from its own, with all that runs there.
+      // A node's own address is announced only by its machine. Another machine would otherwise take it over, along with
+      // the traffic for everything that runs there.
       const owners = facts.nodes.filter((node) => isOwnAddress(ip, node));
       if (owners.length > 0) return owners.some((node) => machineOf(node) === own);
       const machines = new Set(ableToAnnounce(ip, nodes).flatMap((node) => machineOf(node) ?? []));
@@ -40,7 +41,10 @@ export function announcedBy(own: string | undefined, facts: AnnouncementFacts): 
   });
 }
 
-/** With the policy Local a machine without endpoints would drop what it attracts. Ending ones that serve are better than none. */
+/**
+ * Returns the nodes that may announce a Service. With externalTrafficPolicy Local, a machine without endpoints would
+ * drop the traffic that it attracts. Terminating endpoints that still serve are used as a fallback.
+ */
 function able(service: Service, nodes: readonly Node[], { slicesOf }: AnnouncementFacts): readonly Node[] {
   if (service.spec?.externalTrafficPolicy !== 'Local') return nodes;
   const endpoints = slicesOf(service).flatMap((slice) => slice.endpoints ?? []);
@@ -54,7 +58,10 @@ function able(service: Service, nodes: readonly Node[], { slicesOf }: Announceme
     : withSome((conditions) => conditions?.terminating === true && conditions.serving !== false);
 }
 
-/** Highest random weight: when a machine goes only its own addresses move. */
+/**
+ * Chooses a machine by rendezvous (highest random weight) hashing, so that when a machine leaves, only its own
+ * addresses move.
+ */
 export function chosen(ip: string, machines: readonly string[]): string | undefined {
   let best: { machine: string; weight: number } | undefined;
   for (const machine of machines.toSorted()) {
@@ -64,7 +71,7 @@ export function chosen(ip: string, machines: readonly string[]): string | undefi
   return best?.machine;
 }
 
-/** FNV-1a, then mixed: addresses differ in their last characters only. */
+/** FNV-1a with a final mixing step, because addresses differ only in their last characters. */
 function weigh(text: string): number {
   let hash = fnvText(text);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

@@ -8,18 +8,18 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
-/** Changes within this time become one application. */
+/** Changes within this time are coalesced into one apply. */
 const COALESCE_MS = 5;
-/** After an apply, changes wait this many times as long as the thread was busy meanwhile, up to `restMsMax`. */
+/** After an apply, further changes wait this multiple of the time for which the thread was busy, up to `restMsMax`. */
 const BUSY_RESTS = 8;
-/** Doubled with each failure, up to the longest. */
+/** The first retry delay. It doubles with each failure, up to `RETRY_MAX_MS`. */
 const RETRY_MS = 1000;
 const RETRY_MAX_MS = 10_000;
 
 export interface Applier {
-  /** Something that it depends on has changed. */
+  /** Schedules an apply, because an input has changed. */
   changed(): void;
-  /** The same, and resolves when the change was applied. Rejects with the fault of the application. */
+  /** Like `changed`, but resolves when the change has been applied. Rejects with the apply's error. */
   now(): Promise<void>;
   stop(): void;
 }
@@ -27,22 +27,25 @@ export interface Applier {
 export function createApplier(options: {
   clock: Clock;
   log: Log;
-  /** `the service rules`, for messages. */
+  /** The name of what is applied, for messages, such as `the service rules`. */
   what: string;
-  /** What it means for users when it keeps failing. */
+  /** The problem that is reported to users when applying keeps failing. */
   problem: ProblemKind;
   apply: () => Promise<void>;
-  /** The time without a change after which it is applied again. */
+  /** The time without a change after which the state is applied again. */
   repairMs: number;
-  /** For a part that a rollout changes all the time: the longest that a busy thread may put changes off. */
+  /**
+   * The longest time for which a busy thread may postpone changes. It is meant for state that a rollout changes
+   * constantly.
+   */
   restMsMax?: number;
-  /** The least time from one application to the next that a change causes; absent: none. */
+  /** The minimum time between two applies caused by changes; absent means no minimum. */
   restMsMin?: () => number;
 }): Applier {
   const { clock, log, problem, apply, repairMs, restMsMax = 0, restMsMin } = options;
   let isStopped = false;
   let restMs = 0;
-  /** When the last application ended; undefined while one is under way. */
+  /** The time at which the last apply ended; undefined while one is in progress. */
   let endedMs: number | undefined = 0;
   let awaiting: PromiseWithResolvers<void>[] = [];
 

@@ -1,6 +1,6 @@
 /**
- * Explains what decides about one flow, from a Pod to a Service or a Pod: the Service's port, its endpoints, the route, and the
- * NetworkPolicies of both sides. Pure, over the same functions that make the rules.
+ * Explains what decides whether one flow from a Pod to a Service or Pod is allowed: the Service's port, its endpoints,
+ * the route, and the NetworkPolicies of both sides. Pure, and built on the same functions that generate the rules.
  */
 import { addressText } from '#src/api/address-pool.ts';
 import { isWithin, parseCidr } from '#src/api/cidr.ts';
@@ -34,15 +34,15 @@ export interface Place {
 export interface Flow {
   from: Place;
   to: Place;
-  /** A number, or the name of a port; absent: the only one. */
+  /** The port's number or name. If absent, the only port is used. */
   port?: string | undefined;
 }
 
 export interface Verdict {
   passes: boolean;
-  /** The steps from the sender to the receiver, a sentence each. */
+  /** The steps from the sender to the receiver, one sentence each. */
   steps: string[];
-  /** The reason of the verdict, in a few words. */
+  /** A short reason for the verdict. */
   decides: string;
 }
 
@@ -57,12 +57,12 @@ interface Receiver {
 /** An endpoint of a Service. */
 interface Endpoint extends Receiver {
   isReady: boolean;
-  /** The endpoint is ending and still serves, which is better than none. */
+  /** True if the endpoint is terminating but still serving, so that it can be used as a fallback. */
   isEnding: boolean;
   hints: EndpointHints | undefined;
 }
 
-/** Undefined when the object is not there. */
+/** Explains whether a flow passes. If an object does not exist, the verdict says so. */
 export function explainFlow(facts: FlowFacts, { from, to, port }: Flow): Verdict {
   const sender = find(facts.pods, from);
   if (!sender) return refused([], `there is no Pod ${from.namespace}/${from.name}`);
@@ -147,7 +147,10 @@ function whyNone({ pods }: FlowFacts, { spec, metadata }: Service, found: number
   return mine.length === 0 ? `: no Pod has the labels ${text}` : ': its Pods have no such port, or no address yet';
 }
 
-/** The slices of the family that clients try first: with two families each Pod is in slices of both. */
+/**
+ * Returns the slices of the IP family that clients try first. In a dual-stack Service each Pod is in slices of both
+ * families.
+ */
 function slicesOf({ slices }: FlowFacts, { metadata, spec }: Service): EndpointSlice[] {
   const family = spec?.ipFamilies?.[0] ?? 'IPv4';
   return slices.filter(
@@ -190,7 +193,7 @@ function toReceiver(facts: FlowFacts, sender: Pod, receiver: Receiver): Verdict 
   const where = routeOf(facts, sender.spec?.nodeName, receiver.node);
   const at = `${title} ${ip}:${port}`;
   if (where.fails) return refused([`${at}: ${where.text}`], where.text);
-  // Policies know Pods by their first address.
+  // Policies identify Pods by their first address.
   const known = pod?.spec?.hostNetwork ? ip : (pod?.status?.podIP ?? ip);
   const out = judge(facts, 'egress', sender, { ...receiver, ip: known });
   const into =
@@ -208,7 +211,10 @@ function toReceiver(facts: FlowFacts, sender: Pod, receiver: Receiver): Verdict 
   return { passes: decisive.passes, steps, decides: decisive.text };
 }
 
-/** The source address that the receiver sees: for a Pod in the network of its node this is the node's address among the Pods. */
+/**
+ * Returns the source address that the receiver sees. For a host-network Pod, this is the node's address in the Pod
+ * network.
+ */
 function sourceOf({ nodes }: FlowFacts, { spec, status }: Pod): string {
   const node = spec?.hostNetwork ? nodes.find(({ metadata }) => metadata.name === spec.nodeName) : undefined;
   const range = parseCidr(node?.spec?.podCIDR ?? '');
@@ -228,7 +234,7 @@ function routeOf(
   const via = machineOf(there);
   if (via === machineOf(here)) return { text: `on the same machine, node ${to}`, isHere: true };
   const { isTunnelled, triesOtherWay } = waysFrom(machineOf(here) ?? '', nodes)(via ?? '');
-  // Both sides try another way exactly while both find that this one does not work.
+  // The two nodes try another route exactly while both find that this one does not work.
   if (triesOtherWay)
     return { text: `the self-test's packets do not pass between nodes ${from} and ${to}`, fails: true };
   const how = isTunnelled ? `, through the tunnel, since ${WHY_TUNNELLED}` : '';
@@ -238,11 +244,11 @@ function routeOf(
 interface Judgement {
   passes: boolean;
   text: string;
-  /** A policy says something of this direction. */
+  /** True if a policy applies to this direction. */
   isRuled: boolean;
 }
 
-/** The verdict of the policies of `subject` about the other side, whose address is `other.ip`. */
+/** Evaluates the policies of `subject` against the other side, whose address is `other.ip`. */
 function judge(facts: FlowFacts, direction: Direction, subject: Pod, other: Receiver): Judgement {
   const connected = connectedPods(facts.pods);
   const own = connected.filter(({ pod }) => pod.metadata.uid === subject.metadata.uid);

@@ -1,4 +1,4 @@
-/** Facts about the network of a machine, which other machines read in annotations of its Node objects. Pure. */
+/** Network information about a machine, which other machines read from the annotations of its Node objects. Pure. */
 import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -6,16 +6,19 @@ import { API_ADDRESS_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
 import type { HostNode } from './service-rules.ts';
 
-/** '' where Pods have no network of their own, and no policy counts. */
+/**
+ * The annotation that lists a machine's subnets. It is '' on nodes where Pods have no network of their own and
+ * NetworkPolicies are not enforced.
+ */
 export const SUBNETS = 'kontiki/subnets';
 const PUBLIC_KEY = 'kontiki/wireguard-public-key';
 const ANSWERS_SELF_TEST = 'kontiki/answers-self-test';
 const NEEDS_POD_SOURCE = 'kontiki/needs-pod-source';
 const MACHINE = 'kontiki/machine-address';
-/** A condition of unreachable nodes, set long before they count as not ready. */
+/** The Node condition that marks an unreachable node. It is set long before the node is marked NotReady. */
 export const UNANSWERED = 'KontikiUnanswered';
 
-/** Returns true if other nodes may rely on this node now. */
+/** Whether the node is Ready and reachable, so that other nodes may rely on it. */
 export const isAnswering = ({ status }: Node): boolean =>
   isConditionTrue(status?.conditions, 'Ready') && !isConditionTrue(status?.conditions, UNANSWERED);
 const WIREGUARD_PORT = 'kontiki/wireguard-port';
@@ -29,7 +32,8 @@ export function networkAnnotations({
 }: DataplaneCapabilities): Record<string, string> {
   return {
     ...(answers && { [ANSWERS_SELF_TEST]: 'true' }),
-    // It stays when the firewall goes, so that clients keep one source address while firewalld restarts.
+    // This annotation remains when the firewall stops, so that clients keep the same source address while firewalld
+    // restarts.
     ...(needsPodSource && { [NEEDS_POD_SOURCE]: 'true' }),
     ...(subnets === undefined ? {} : { [SUBNETS]: subnets.join() }),
     ...(publicKey === undefined ? {} : { [PUBLIC_KEY]: publicKey }),
@@ -37,37 +41,52 @@ export function networkAnnotations({
   };
 }
 
-/** Which machine a node is on, and where Pods find its API; agents have none. */
+/**
+ * Returns the annotations with the address of a node's machine and the address at which Pods reach its API server.
+ * Agents have no API address.
+ */
 export const addressAnnotations = (
   machine: string,
   api: { ip: string; port: number } | undefined,
 ): Record<string, string> => ({
   [MACHINE]: machine,
-  // The name may have been that of a server before.
+  // An agent writes an empty value, because a server may have used the same node name before.
   [API_ADDRESS_ANNOTATION]: api === undefined ? '' : `${api.ip}:${api.port}`,
 });
 
-/** Where the machine of a node is reached by others: nodes that share one have it in common. */
+/**
+ * Returns the address at which other machines reach the node's machine. Nodes on the same machine have the same
+ * address.
+ */
 export function machineOf(node: Node | undefined): string | undefined {
   return node?.metadata.annotations?.[MACHINE] ?? addressOf(node);
 }
 
-/** The address of the node itself. */
+/** Returns the node's own InternalIP address. */
 export function addressOf(node: Node | undefined): string | undefined {
   return node?.status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
 }
 
-/** Undefined for a node of an earlier release. */
+/**
+ * Returns the address at which Pods reach the node's API server; undefined for an agent or a node of an earlier
+ * release.
+ */
 export function apiOf({ metadata }: Node): { ip: string; port: number } | undefined {
   const [, ip, port] =
     /^(\d+\.\d+\.\d+\.\d+):(\d{1,5})$/.exec(metadata.annotations?.[API_ADDRESS_ANNOTATION] ?? '') ?? [];
   return ip === undefined ? undefined : { ip, port: Number(port) };
 }
 
-/** False for a node of an earlier release, and for one without routes. */
+/**
+ * Whether the node responds to network self-tests. False for a node of an earlier release, and for a node without
+ * routes.
+ */
 export const answersSelfTest = ({ metadata }: Node): boolean => metadata.annotations?.[ANSWERS_SELF_TEST] === 'true';
 
-/** The IPv4 Pod ranges of other machines whose firewall forwards only what comes from the range of Pods. */
+/**
+ * Returns the IPv4 Pod ranges of other machines whose firewall forwards only packets with a source address in the Pod
+ * range.
+ */
 export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string): string[] {
   const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));
   const ranges = nodes
@@ -76,13 +95,16 @@ export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string):
   return widestRanges(ranges).toSorted();
 }
 
-/** The public key of a node. A text that is no key is left out: `wg` would refuse those of all machines. */
+/**
+ * Returns the WireGuard public key of a node. An invalid key is ignored, because it would make `wg` reject the keys of
+ * all machines.
+ */
 export function publicKeyOf({ metadata }: Node): string | undefined {
   const key = metadata.annotations?.[PUBLIC_KEY] ?? '';
   return /^[A-Za-z0-9+/]{43}=$/.test(key) ? key : undefined;
 }
 
-/** Undefined: the usual one, as of a node of an earlier release. */
+/** Returns the node's WireGuard port. Undefined means the default port, as for a node of an earlier release. */
 export function wireguardPortOf({ metadata }: Node): number | undefined {
   const port = Number(metadata.annotations?.[WIREGUARD_PORT]);
   return Number.isInteger(port) && port > 0 && port < 65_536 ? port : undefined;
@@ -90,15 +112,15 @@ export function wireguardPortOf({ metadata }: Node): number | undefined {
 
 const subnetsOf = ({ metadata }: Node): string[] | undefined => metadata.annotations?.[SUBNETS]?.split(',');
 
-/** Whether the address is a node's own: each subnet is written with the machine's address in it. */
+/** Whether the address belongs to the node. Each annotated subnet is written with the machine's own address in it. */
 export function isOwnAddress(ip: string, node: Node): boolean {
   const isReached = node.status?.addresses?.some(({ address }) => address === ip) === true;
   return isReached || subnetsOf(node)?.some((subnet) => subnet.split('/')[0] === ip) === true;
 }
 
 /**
- * The nodes in whose subnet the address is. An address in no subnet is routed to the nodes: then every node that can hold addresses
- * may announce it.
+ * Returns the nodes that may announce an address: those whose subnet contains it. An address in no subnet is assumed to
+ * be routed to the nodes, so every node that can hold addresses may announce it.
  */
 export function ableToAnnounce(ip: string, nodes: readonly Node[]): readonly Node[] {
   const address = parseCidr(`${ip}/32`);
@@ -111,7 +133,7 @@ export function ableToAnnounce(ip: string, nodes: readonly Node[]): readonly Nod
   return near.length > 0 ? near : nodes.filter((node) => subnetsOf(node)?.join() !== '');
 }
 
-/** The nodes on the machine of the given node, in the order of their names. */
+/** Returns the nodes that run on the same machine as the given node, sorted by name. */
 export function hostNodesOf(all: readonly Node[], nodeName: string): HostNode[] {
   const own = machineOf(all.find(({ metadata }) => metadata.name === nodeName));
   return all

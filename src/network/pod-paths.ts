@@ -1,17 +1,18 @@
 /**
- * Chooses between the direct route and the tunnel for two machines of one subnet. Many clouds drop packets with the addresses of
- * Pods, and nothing on the machine shows that. Pure.
+ * Chooses between the direct route and the tunnel for two machines in one subnet. Many clouds drop packets with Pod
+ * addresses, and nothing on the machine reveals that. Pure.
  *
- * The two sides agree through annotations of their Nodes, which list addresses of machines:
+ * The two sides agree through annotations on their Nodes, which list machine addresses:
  *
- * 1. A node whose self-test gets no answer lists the other machine as `unreached`. That alone changes nothing, since the other node
- *    may only be restarting.
- * 2. While both list each other, they also test the other way, on addresses of their own. Pod traffic stays where it is.
- * 3. If the other way answers while the route of Pods does not, a node adds the machine to `tunnel-to`, or removes it. Both sides
- *    use the tunnel as long as one lists the other.
+ * 1. A node whose self-test gets no reply lists the other machine as `unreached`. That alone changes nothing, since the
+ *    other node may only be restarting.
+ * 2. While both list each other, they also test the alternative path, using dedicated addresses. Pod traffic stays on
+ *    its current path.
+ * 3. If the alternative path works while the Pods' path does not, a node adds the machine to `tunnel-to`, or removes
+ *    it. Both sides use the tunnel as long as one lists the other.
  *
- * So Pod traffic only ever moves to a way that was just seen to work, and the choice survives restarts. Nodes of earlier releases
- * list nothing, and keep their routes.
+ * So Pod traffic only ever moves to a path that was just seen to work, and the choice survives restarts. Nodes of
+ * earlier releases list nothing, and keep their routes.
  * Read next: node/health/machines-probe.ts (runs the rounds), drivers/dataplane/crossing.ts (the packets).
  */
 import type { Node } from '#src/api/objects/node.ts';
@@ -21,13 +22,19 @@ import { machineOf } from './node-facts.ts';
 export const UNREACHED = 'kontiki/unreached';
 export const TUNNEL_TO = 'kontiki/tunnel-to';
 
-/** Rounds in a row in which only the other way answered. */
+/** The number of consecutive test rounds in which only the alternative path must work before traffic switches to it. */
 const ROUNDS_TO_CHANGE = 2;
-/** Rounds in which both ways were tested in vain. The other side needs a moment to set up its routes. */
+/**
+ * The number of rounds in which both paths must fail before the test counts as failed. The other side needs a moment to
+ * set up its routes.
+ */
 const ROUNDS_TO_FAIL = 4;
 /** Rounds after which the other node is no longer expected to confirm a failure. */
 const ROUNDS_TO_GIVE_UP = 6;
-/** Until both sides have applied a change, the two ways are the reverse of what they seem, which must not undo the change. */
+/**
+ * The minimum time between path changes. Until both sides have applied a change, the results of the two paths appear
+ * swapped, and that must not undo the change.
+ */
 const HOLD_MS = 30_000;
 
 export const machinesIn = (node: Node | undefined, annotation: string): string[] =>
@@ -35,7 +42,10 @@ export const machinesIn = (node: Node | undefined, annotation: string): string[]
 
 export type Way = Pick<PodRoute, 'isTunnelled' | 'triesOtherWay'>;
 
-/** The way from the machine `own` to another one. It is the same in both directions. */
+/**
+ * Returns a function that gives the path from the machine `own` to another machine. The path is the same in both
+ * directions.
+ */
 export function waysFrom(own: string, nodes: readonly Node[]): (other: string) => Way {
   const listing = nodes.filter(
     ({ metadata }) => metadata.annotations?.[UNREACHED] || metadata.annotations?.[TUNNEL_TO],
@@ -49,18 +59,21 @@ export function waysFrom(own: string, nodes: readonly Node[]): (other: string) =
   });
 }
 
-/** What a node remembers of its tests of one machine. */
+/** A node's recent test results for the path to one machine. */
 export interface PathHistory {
   isTunnelled: boolean;
-  /** Monotonic time of the last change of the way that this node saw. */
+  /** The monotonic time at which this node last saw the path change. */
   changedMs: number;
-  /** The three counts are of the latest rounds in a row. */
+  /** The number of consecutive failed rounds. The next two fields also count the latest consecutive rounds. */
   failures: number;
   bothWaysFailed: number;
   otherWayPassed: number;
 }
 
-/** `change`: Pod traffic should take the other way. `unconfirmed`: the other node does not take part in the test. */
+/**
+ * The outcome of a path test. `change`: Pod traffic should switch to the alternative path. `unconfirmed`: the other
+ * node does not take part in the test.
+ */
 export type PathVerdict = 'passed' | 'pending' | 'change' | 'failed' | 'unconfirmed';
 
 export function judgePath(
@@ -94,7 +107,10 @@ export function someNames(names: readonly string[]): string {
   return names.slice(0, NAMES_SHOWN).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** A sentence for `kontiki status`; none if no two nodes have changed to the tunnel. */
+/**
+ * Returns a sentence about tunnelled nodes for `kontiki status`, or an empty list if no nodes have switched to the
+ * tunnel.
+ */
 export function describeTunnels(nodes: readonly Node[]): string[] {
   const machines = new Set(nodes.map(machineOf));
   const ends = new Set(

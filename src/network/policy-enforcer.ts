@@ -1,10 +1,10 @@
 /**
  * Enforces NetworkPolicies: each node turns them into data plane rules for its own Pods.
- * Owns: `given`, the addresses that this node gave to Pods, which the API learns later; installing rules before the first
- * packet.
+ * Owns: `given`, the addresses that this node has assigned to Pods and that reach the API only later; installing a
+ * Pod's rules before its first packet.
  * Imports: std, ports, api, the node's cache. Never: the kubelet, controllers, nft.
- * Read next: policy-rules.ts (the pure part), routes.ts (routes to other machines), explain-flow.ts (which policy decides a
- * flow).
+ * Read next: policy-rules.ts (the pure part), routes.ts (routes to other machines), explain-flow.ts (which policy
+ * decides a flow).
  */
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -20,7 +20,10 @@ import type { Informer } from '#src/client/informer.ts';
 import { createApplier } from './applier.ts';
 import { type Connected, connectedPods, nodeUidOf, podPolicies } from './policy-rules.ts';
 
-/** How long a Pod waits to be connected while its policies are not known; then it is tried again with its sandbox. */
+/**
+ * How long connecting a Pod waits for the NetworkPolicies to be loaded. After that it fails, and is retried with the
+ * Pod's sandbox.
+ */
 const KNOWN_WAIT_MS = 10_000;
 /** Rules are applied again this often even without a change, in case they were removed. */
 const REPAIR_MS = 30_000;
@@ -28,18 +31,21 @@ const REPAIR_MS = 30_000;
 export interface PodNetwork {
   start(): void;
   stop(): void;
-  /** The data plane for the code that connects Pods: no packet of a Pod passes before its policies are in force. */
+  /**
+   * Wraps the data plane for the code that connects Pods, so that no packet of a Pod passes before its policies are in
+   * force.
+   */
   guarded(dataplane: Dataplane): Dataplane;
 }
 
-/** Creates the enforcer of one node. */
+/** Creates the NetworkPolicy enforcer of one node. */
 export function createPodNetwork(options: {
   cache: NodeCache;
   clock: Clock;
   log: Log;
   dataplane: Dataplane;
   nodeName: string;
-  /** The cluster's IPv6 range, of which Pods have addresses, too; absent: IPv4 only. */
+  /** The cluster's IPv6 Pod range, in which Pods have a second address. Absent in an IPv4-only cluster. */
   secondPods?: string | undefined;
 }): PodNetwork {
   const { cache, clock, dataplane, nodeName, secondPods } = options;
@@ -49,7 +55,7 @@ export function createPodNetwork(options: {
   const all = [policies, pods, namespaces];
   const synced = (): Promise<unknown> => Promise.all(all.map((one) => one.synced()));
   const given = new Map<string, string>();
-  /** The rules that are to be in force; undefined: something that they depend on has changed. */
+  /** The desired rules; undefined when one of their inputs has changed and they must be recomputed. */
   let wanted: readonly PodPolicy[] | undefined;
 
   const applier = createApplier({
@@ -75,7 +81,7 @@ export function createPodNetwork(options: {
     applier.changed();
   }
 
-  /** Rules first, with the new address in them. */
+  /** Installs the rules, including those for the Pod's new address, before the Pod is connected. */
   async function admit({ podUid, ip }: PodAttachment): Promise<void> {
     given.set(podUid, ip);
     await within(clock, KNOWN_WAIT_MS, synced());
@@ -97,7 +103,7 @@ export function createPodNetwork(options: {
           if (policies.list().length === 0) return;
           if (type !== 'MODIFIED' || previous === undefined || factsOf(pod) !== factsOf(previous)) changed();
         });
-        // An earlier process of this node may have left rules of policies that are gone.
+        // An earlier process of this node may have left rules behind for policies that have since been deleted.
         changed();
       });
     },
@@ -119,7 +125,10 @@ export function createPodNetwork(options: {
   };
 }
 
-/** The rules for the Pods of this node. `given`: the addresses that it gave to them, by the uid of the Pod. */
+/**
+ * Computes the rules for the Pods of this node. `given` holds the addresses that the node assigned to them, keyed by
+ * Pod uid.
+ */
 function rulesFor(
   { policies, pods, namespaces }: { policies: NetworkPolicy[]; pods: Informer<NetworkPod>; namespaces: Namespace[] },
   own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
@@ -129,7 +138,7 @@ function rulesFor(
   if (policies.length === 0) return [];
   const connected = connectedPods(pods.list(), given);
   const mine = connected.filter(({ pod }) => pod.spec?.nodeName === nodeName);
-  // With two that say they have one address the kernel would refuse the rules of all.
+  // If two Pods reported the same address, the kernel would reject the rules of all Pods, so only one is kept.
   const unique = [...new Map(mine.map((one) => [one.ip, one])).values()];
   const facts = { policies, namespaces, pods: connected };
   const rules = podPolicies(facts, unique);

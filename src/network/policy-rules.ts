@@ -1,7 +1,8 @@
 /**
- * NetworkPolicies in, what each Pod may receive and send out. Pure.
- * After the API's definition (networking.k8s.io/v1): policies add up, a Pod that none selects is open, and one that is selected
- * gets only what some rule lets through. Pods in the network of their node are no subject and no peer.
+ * Computes from NetworkPolicies what each Pod may receive and send. Pure.
+ * Follows the API's definition (networking.k8s.io/v1): policies are additive, a Pod that no policy selects is
+ * unrestricted, and a selected Pod gets only the traffic that some rule allows. Host-network Pods are neither selected
+ * nor matched as peers.
  */
 import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
 import type { NetworkPod } from '#src/api/network-pod.ts';
@@ -14,7 +15,7 @@ import type { PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplan
 
 export type Direction = 'ingress' | 'egress';
 
-/** A Pod with an address in the Pods' network. */
+/** A Pod with an address in the Pod network. */
 export interface Connected {
   ip: string;
   pod: NetworkPod;
@@ -25,19 +26,23 @@ export interface PolicyFacts {
   namespaces: readonly Namespace[];
   /** The Pods of the whole cluster. */
   pods: readonly Connected[];
-  /** The family of the addresses of `pods`, and so of the ranges that count; absent: IPv4. */
+  /** The IP family of the addresses in `pods`, and so of the CIDR ranges that apply. Absent means IPv4. */
   family?: 4 | 6;
 }
 
 /**
- * The uid by which the node of a Pod knows it: for a static Pod that of its file, while its mirror in the API has another one.
+ * Returns the uid that the Pod's node uses for it. For a static Pod this is the uid derived from its file, which
+ * differs from that of its mirror Pod in the API.
  */
 export function nodeUidOf({ metadata }: NetworkPod): string {
   const hash = metadata.annotations?.[MIRROR_ANNOTATION];
   return hash?.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5') ?? metadata.uid ?? '';
 }
 
-/** Pods that have an address and use it. `known`: addresses that their node has just given, by `nodeUidOf`. */
+/**
+ * Returns the Pods that currently use an address. `known` holds addresses that the node has just assigned, keyed by
+ * `nodeUidOf`.
+ */
 export function connectedPods(
   pods: readonly NetworkPod[],
   known: ReadonlyMap<string, string> = new Map(),
@@ -48,7 +53,7 @@ export function connectedPods(
     const own = known.get(nodeUidOf(pod));
     if (own !== undefined) return [{ ip: own, pod }];
     const ip = pod.status?.podIP ?? '';
-    // Another Pod may have its address by now.
+    // The Pod is skipped if its address has since been assigned to another Pod.
     return ip === '' || taken.has(ip) ? [] : [{ ip, pod }];
   });
 }
@@ -79,14 +84,17 @@ function shared(parts: readonly (readonly PolicyRule[])[]): readonly PolicyRule[
 
 interface Compiled {
   selects: (pod: NetworkPod) => boolean;
-  /** Absent: the policy says nothing of this direction. */
+  /** Returns the ingress rules for a Pod. Absent if the policy does not cover this direction. */
   ingress?: (pod: NetworkPod) => (readonly PolicyRule[])[];
   egress?: (pod: NetworkPod) => (readonly PolicyRule[])[];
 }
 
 export const nameOf = ({ metadata }: NetworkPolicy): string => `${metadata.namespace}/${metadata.name}`;
 
-/** The directions that the API's defaults give, for policies that were written before there were defaults. */
+/**
+ * Returns the directions that a policy covers. The API's default for `policyTypes` is applied here too, for policies
+ * stored before defaulting existed.
+ */
 export function directionsOf({ spec }: NetworkPolicy): Set<Direction> {
   const types = spec?.policyTypes ?? ['Ingress', ...(spec?.egress === undefined ? [] : ['Egress'])];
   return new Set(types.map((type) => type.toLowerCase() as Direction));
@@ -115,7 +123,8 @@ function compile(policy: NetworkPolicy, facts: PolicyFacts): Compiled {
     const isNamed = rules.some(({ ports }) => ports.some(({ port }) => typeof port === 'string'));
     const ofPod = (pod: NetworkPod | undefined): PolicyRule[] =>
       rules.flatMap(({ ports, peers }) => ruleOf(name, peers?.value, ports, pod));
-    // A port's name is that of the receiving Pod, and another number in each.
+    // A named port refers to the receiving Pod and may have a different number in each, so such rules cannot be shared
+    // between Pods.
     const common = isNamed ? undefined : [ofPod(undefined)];
     compiled.ingress = (pod) => common ?? [ofPod(pod)];
   }
@@ -135,7 +144,7 @@ interface Peers {
   value: NonNullable<PolicyRule['peers']>;
 }
 
-/** The peers of a rule; undefined: all. */
+/** Resolves the peers of a rule. Undefined means all peers. */
 function peersOf(
   peers: readonly NetworkPolicyPeer[] | undefined,
   { namespace, facts }: { namespace: string; facts: PolicyFacts },
@@ -165,7 +174,10 @@ function peersOf(
   return { pods, value: { ips: pods.map(({ ip }) => ip), blocks } };
 }
 
-/** The ranges of one family. Exceptions outside of the range change nothing, nor do those inside of other exceptions. */
+/**
+ * Converts an ipBlock of one IP family. Exceptions outside the range, or inside other exceptions, have no effect and
+ * are dropped.
+ */
 function blockOf(
   cidr: string,
   except: readonly string[],
@@ -180,7 +192,10 @@ function blockOf(
   return { cidr, except: widestRanges(inside, family) };
 }
 
-/** None when ports were named and the Pod has none of them: then nothing is let through. */
+/**
+ * Builds one rule. Returns none if the rule uses only named ports and the Pod has none of them, so that nothing is
+ * allowed.
+ */
 function ruleOf(
   policy: string,
   peers: PolicyRule['peers'],
@@ -192,7 +207,10 @@ function ruleOf(
   return [{ policy, ...(peers ? { peers } : {}), ...(ports.length > 0 ? { ports: numbers } : {}) }];
 }
 
-/** A named port has the number that each receiving Pod gives it. Outside of the cluster ports have no names. */
+/**
+ * Builds egress rules. A named port resolves to the number that each receiving Pod gives it; destinations outside the
+ * cluster have no named ports.
+ */
 function egressRules(
   policy: string,
   peers: Peers | undefined,

@@ -1,6 +1,7 @@
 /**
- * The service proxy: Services and EndpointSlices → the rules of this host's data plane; and nodes → its routes.
- * Owns: when they are applied; one owner a host does it.
+ * The service proxy: turns Services and EndpointSlices into the rules of this host's data plane, and Nodes into its
+ * routes.
+ * Owns: when rules and routes are applied; on each host only one node applies them.
  * Imports: std, ports, api, registry's Client. Never: the kubelet, controllers, Docker, nft.
  * Read next: service-rules.ts (the pure part), ports/dataplane.ts.
  */
@@ -40,13 +41,19 @@ const NOT_OWNED: ExpiringProblemKind = {
 
 /** Rules are applied again this often even without a change, in case someone removed them. */
 const REPAIR_MS = 30_000;
-/** A link that goes down takes its routes with it. A look that finds them there starts no program. */
+/**
+ * How often routes are checked, because a network link that goes down loses its routes. A check that finds them intact
+ * starts no process.
+ */
 const ROUTE_CHECK_MS = 2000;
-/** While many machines join, every node adds their routes in lots: to start `ip` for each would cost the square of their number. */
+/**
+ * The pause between route updates, per route. While many machines join, each node adds their routes in batches, because
+ * running `ip` for each one would cost quadratic time across the cluster.
+ */
 const REST_MS_PER_ROUTE = 20;
-/** Three times within the life of an announced address. */
+/** How often load balancer addresses are announced again: three times within the lifetime of an announced address. */
 const ANNOUNCE_MS = 3000;
-/** How often a node checks whether it must release such addresses to others. */
+/** How often a node checks whether it is cut off and must release its load balancer addresses to other nodes. */
 const CUT_OFF_CHECK_MS = 1000;
 
 interface ProxyOptions {
@@ -56,27 +63,31 @@ interface ProxyOptions {
   log: Log;
   dataplane: Dataplane;
   nodeName: string;
-  /** Carries connections for a data plane without routes to other machines. */
+  /** Relays connections for a data plane that has no routes to other machines. */
   carrier?: Carrier;
-  /** The address pool of load balancers; absent: there is none. */
+  /** The address pool for load balancers, if there is one. */
   balancerAddresses?: readonly string[];
   /**
-   * Returns true if this node is cut off from the cluster, whose other nodes then answer for such addresses; absent: it never is.
+   * Returns true if this node is cut off from the cluster, in which case other nodes take over its load balancer
+   * addresses. If absent, the node is never considered cut off.
    */
   isCutOff?: (() => boolean) | undefined;
-  /** The node's cache; if absent, it creates its own. */
+  /** The node's informer cache. If absent, the proxy creates its own. */
   cache?: NodeCache;
   metrics?: Metrics;
   /** Called when this node has applied a change of the rules. */
   onApplied?: (() => void) | undefined;
 }
 
-/** Each application reads all Services. This is the default of kube-proxy's minSyncPeriod. */
+/**
+ * The longest pause between two rule updates, each of which reads all Services. This is the default of kube-proxy's
+ * minSyncPeriod.
+ */
 const RULES_REST_MS_MAX = 1000;
 
 export interface Proxy {
   start(): void;
-  /** Returns true once this node has read the Services and, if it writes the rules of its host, has tried to. */
+  /** Returns true once this node has read the Services and, if it writes its host's rules, has tried to write them. */
   hasBegun(): boolean;
   /** Called when traffic has failed: checks at once whether the rules are still in place. */
   repair(): void;
@@ -84,10 +95,10 @@ export interface Proxy {
 }
 
 const SERVICES_PER_SLICE = 500;
-/** As in kube-proxy. */
+/** The histogram buckets for sync durations, the same as in kube-proxy. */
 const SYNC_SECONDS = Array.from({ length: 15 }, (_, at) => Number((0.001 * 2 ** at).toPrecision(6)));
 
-/** The objects that the rules are made of. */
+/** The informers for the objects from which the rules are computed. */
 interface Copies {
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
@@ -154,7 +165,8 @@ export function createProxy(options: ProxyOptions): Proxy {
         balancers,
       ),
     ];
-    // A look reads all nodes, so the changes of one turn share it, and so do the nodes that are there already.
+    // Checking reads all Nodes, so one check covers all changes in an event-loop turn, as well as the Nodes that
+    // already exist.
     let isLookDue = true;
     const lookAtNodes = (): void => {
       isLookDue = false;
@@ -189,13 +201,13 @@ export function createProxy(options: ProxyOptions): Proxy {
   };
 }
 
-/** All that the data plane reads of a node. Its heartbeats change none of it. */
+/** Returns the fields of a Node that the data plane reads. Node heartbeats change none of them. */
 function factsOf(node: Node): unknown[] {
   const { metadata, spec, status } = node;
   return [metadata.labels, metadata.annotations, spec, status?.addresses, isAnswering(node), blocksTraffic(node)];
 }
 
-/** Returns a function that notifies the part if the text differs from the last one. */
+/** Returns a function that calls `part.changed()` if the text differs from the previous one. */
 function whenOther(textOf: () => string, part: Pick<Applier, 'changed'>): () => void {
   let before = '';
   return () => {
@@ -266,7 +278,7 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
   };
 }
 
-/** Announces the addresses of load balancers that this machine answers for, and answers their health checks. */
+/** Announces the load balancer addresses that this machine is responsible for, and serves their health checks. */
 function createBalancers(
   options: ProxyOptions,
   copies: Copies,

@@ -1,4 +1,4 @@
-/** Nodes in, routes to the Pods of other machines out. Pure. */
+/** Computes the routes to the Pods of other machines from the Node objects. Pure. */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodRoute } from '#src/base/ports/dataplane.ts';
 import { machineOf, publicKeyOf, wireguardPortOf } from './node-facts.ts';
@@ -10,7 +10,8 @@ function podRangesOf({ spec }: Node): string[] {
 }
 
 /**
- * The routes between machines; the nodes of one machine share one. A node that has left the cluster has no object, and so no route.
+ * Returns the routes to other machines; all nodes of one machine share a route. A node that has left the cluster has no
+ * Node object, and so no route.
  */
 export function podRoutes(nodes: readonly Node[], ownName: string): PodRoute[] {
   const own = machineOf(nodes.find(({ metadata }) => metadata.name === ownName));

@@ -1,4 +1,4 @@
-/** Services and EndpointSlices in, Service ports with the endpoints that serve them out. Pure. */
+/** Computes, from Services and EndpointSlices, each Service port with the endpoints that serve it. Pure. */
 import { specialRangeOf, widestRanges } from '#src/api/cidr.ts';
 import { isAnsweredByNodes } from '#src/api/well-known.ts';
 import { isIpv4, isIpv6, isPortNumber } from '#src/api/names.ts';
@@ -8,7 +8,7 @@ import { byService } from '#src/client/indices.ts';
 import { atOnce } from '#src/base/slices.ts';
 import type { HealthCheck, ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
 
-/** Names the proxy that serves a Service in place of the cluster's own one; kube-proxy heeds this label, too. */
+/** The label that assigns a Service to another proxy instead of the cluster's own. kube-proxy honors this label too. */
 const OTHER_PROXY_LABEL = 'service.kubernetes.io/service-proxy-name';
 
 /** A node of the host whose data plane is programmed. */
@@ -17,9 +17,9 @@ export interface HostNode {
   /** The address of the node. */
   ip?: string;
   podCidr: string;
-  /** The range of the second family; absent: the node has none. */
+  /** The node's Pod range in the second IP family, if it has one. */
   secondPodCidr?: string;
-  /** Its failure domain, by the label `topology.kubernetes.io/zone`. */
+  /** The node's zone, from the label `topology.kubernetes.io/zone`. */
   zone?: string;
 }
 
@@ -31,10 +31,16 @@ interface Candidate {
 
 type Family = 'IPv4' | 'IPv6';
 
-/** A text that is no address is left out: the kernel takes the rules of all Services or of none. */
+/**
+ * Returns the validator for addresses of an IP family. Invalid addresses must be dropped, because the kernel accepts
+ * the rules of all Services or of none.
+ */
 const isOf = (family: Family): ((ip: string) => boolean) => (family === 'IPv6' ? isIpv6 : isIpv4);
 
-/** Returns canonical spellings, so that two Services that want the same address are recognised. */
+/**
+ * Returns the addresses of one family in canonical form, so that two Services that request the same address are
+ * detected.
+ */
 const ofFamily = (ips: readonly string[], family: Family): string[] =>
   ips.filter(isOf(family)).map((ip) => (family === 'IPv6' ? formatIpv6(ipv6Number(ip)) : ip));
 
@@ -42,7 +48,7 @@ function clusterIpsOf({ spec }: Service, family: Family): string[] {
   return ofFamily(spec?.clusterIPs ?? [spec?.clusterIP ?? ''], family);
 }
 
-/** The endpoints that take traffic: the ready ones, and ending ones that still serve. */
+/** Returns the endpoints that can receive traffic: ready ones, and terminating ones that are still serving. */
 function candidatesOf(
   slices: readonly EndpointSlice[],
   {
@@ -82,7 +88,7 @@ function candidatesOf(
   });
 }
 
-/** By address, and of one address the ready one first. */
+/** Orders candidates by address and port, with the ready one first among duplicates. */
 function inOrder(one: Candidate, other: Candidate): number {
   const a = one.endpoint;
   const b = other.endpoint;
@@ -90,7 +96,10 @@ function inOrder(one: Candidate, other: Candidate): number {
   return a.port - b.port || Number(other.ready) - Number(one.ready);
 }
 
-/** The place of a Pod that only its own machine reaches. Without nodes of the host all Pods are taken for near. */
+/**
+ * Returns the location of a Pod that runs on another machine, or undefined for a local Pod. If `host` is empty, all
+ * Pods count as local.
+ */
 function awayOf({ nodeName, targetRef }: Endpoint, host: readonly HostNode[]): ServiceEndpoint['away'] {
   if (host.length === 0 || nodeName === undefined || targetRef?.kind !== 'Pod') return undefined;
   if (host.some(({ name }) => name === nodeName)) return undefined;
@@ -99,21 +108,21 @@ function awayOf({ nodeName, targetRef }: Endpoint, host: readonly HostNode[]): S
 }
 
 /**
- * The ports of Pods on other machines, each as a Service of its own at the Pod's address: for a data plane that has no routes,
- * so that headless Services and addresses of Pods work, too.
+ * Returns the ports of Pods on other machines, each as a separate Service at the Pod's address. A data plane without
+ * routes needs them so that headless Services and Pod addresses work.
  */
 export function podPorts(slices: readonly EndpointSlice[], host: readonly HostNode[]): ServicePort[] {
   return atOnce(createPodPorts().steps(slices, host));
 }
 
 export interface PodPorts {
-  /** Works in steps of one slice, so that the caller can do other things in between. */
+  /** Computes the ports one EndpointSlice at a time, so that the caller can do other work in between. */
   steps(slices: readonly EndpointSlice[], host: readonly HostNode[]): Generator<undefined, ServicePort[]>;
 }
 
 /**
- * Makes the rules again and again. Services that have not changed since the last time are not examined, and their rules are the
- * same objects.
+ * Creates an incremental builder of Pod ports. Slices that have not changed since the last run are not examined again,
+ * and yield the same rule objects.
  */
 export function createPodPorts(): PodPorts {
   let known = new WeakMap<EndpointSlice, ServicePort[]>();
@@ -141,7 +150,8 @@ function portsOfPods(slice: EndpointSlice, host: readonly HostNode[]): ServicePo
   return (slice.ports ?? []).flatMap(({ name = '', port, protocol = 'TCP' }) => {
     if (port === undefined || protocol !== 'TCP') return [];
     return candidatesOf([slice], { portName: name, protocol, host }).flatMap(({ endpoint: { ip, away } }) => {
-      // Any machine can listen at the loopback address of a Pod of another; not at those of an engine's own network.
+      // Only loopback Pod addresses are handled: any machine can listen on those, but not on addresses in another
+      // container engine's own network.
       if (away === undefined || !ip.startsWith('127.')) return [];
       const id = `${away.namespace}/${away.pod}:${port}`;
       const endpoints = [{ ip, port, away }];
@@ -150,21 +160,21 @@ function portsOfPods(slice: EndpointSlice, host: readonly HostNode[]): ServicePo
   });
 }
 
-/** KEP-1669: with no ready endpoint left, ending ones that still serve are better than none. */
+/** Chooses the ready endpoints. If there are none, terminating endpoints that are still serving are used (KEP-1669). */
 function choose(candidates: Candidate[]): ServiceEndpoint[] {
   const ready = candidates.filter((one) => one.ready);
   return (ready.length > 0 ? ready : candidates).map(({ endpoint }) => endpoint);
 }
 
-/** The endpoints that keep their existing clients, as they would with TCP connections. */
+/** Returns the endpoints that get no new clients but keep their existing ones, as they would with TCP connections. */
 function keptBy(candidates: readonly Candidate[], chosen: readonly ServiceEndpoint[]): ServiceEndpoint[] {
   const others = new Set(chosen);
   return candidates.flatMap(({ endpoint }) => (others.has(endpoint) ? [] : [endpoint]));
 }
 
 /**
- * The near endpoints, where hints name them: only if every ready endpoint has hints, and one is for this machine, as in
- * kubernetes/pkg/proxy/topology.go, 1.36.
+ * Applies topology hints. They are used only if every ready endpoint has hints and at least one is for this machine, as
+ * in kubernetes/pkg/proxy/topology.go, 1.36.
  */
 function near(candidates: Candidate[], host: readonly HostNode[]): Candidate[] {
   if (candidates.every(({ hints }) => hints === undefined)) return candidates;
@@ -181,7 +191,10 @@ function near(candidates: Candidate[], host: readonly HostNode[]): Candidate[] {
   return candidates;
 }
 
-/** The endpoints that a policy of Local leaves, for this host and for the Pods of each of its nodes. */
+/**
+ * Returns the endpoints that remain under the traffic policy Local, for this host and for the Pods of each of its
+ * nodes.
+ */
 function localOf(
   candidates: Candidate[],
   host: readonly HostNode[],
@@ -200,7 +213,8 @@ function localOf(
 }
 
 function externalOf({ spec, status }: Service, family: Family): Pick<ServicePort, 'externalIps' | 'restricted'> {
-  // With ipMode Proxy the balancer sends to the node port, and wants the packets that are for itself.
+  // With ipMode Proxy the load balancer forwards to the node port, and packets for its address must reach the load
+  // balancer itself.
   const ingress = (status?.loadBalancer?.ingress ?? []).filter(({ ipMode }) => ipMode !== 'Proxy');
   const balanced = ofFamily(
     ingress.map(({ ip = '' }) => ip),
@@ -269,14 +283,20 @@ type Facts = [services: readonly Service[], slices: Slices, host?: readonly Host
 
 export interface Rules {
   (...facts: Facts): ServicePort[];
-  /** Works in steps of one Service, so that the caller can do other things in between. A run that was not ended changes nothing. */
+  /**
+   * Computes the rules one Service at a time, so that the caller can do other work in between. A run that is abandoned
+   * changes nothing.
+   */
   steps: (...facts: Facts) => Generator<undefined, ServicePort[]>;
 }
 
 /** Up to this many differences are processed one by one. */
 const FEW = 100;
 
-/** Places where two lists differ; undefined: in more than a few, or in their length. */
+/**
+ * Returns the indexes at which two lists differ, or undefined if their lengths differ or there are more than `FEW`
+ * differences.
+ */
 function placesOfChange<T>(before: readonly T[], now: readonly T[]): number[] | undefined {
   if (before.length !== now.length) return undefined;
   const places: number[] = [];
@@ -286,7 +306,7 @@ function placesOfChange<T>(before: readonly T[], now: readonly T[]): number[] | 
 
 const nameOf = ({ metadata }: Service): string => `${metadata.namespace}/${metadata.name}`;
 
-/** A Service with what its rules were made of. */
+/** A Service with its cached rules and the EndpointSlices they were computed from. */
 interface Known {
   service: Service;
   slices: Slices;
@@ -294,9 +314,9 @@ interface Known {
 }
 
 /**
- * The rules of all ports of all Services. `host`: the nodes that share this data plane, which is what "local" means. Unchanged
- * Services and slices give the very same rule objects, so the caller sees at once what has changed, and one change among many
- * Services costs little more than comparing references.
+ * Creates the function that computes the rules for all ports of all Services. `host` lists the nodes that share this
+ * data plane, and defines what "local" means. Unchanged Services and slices yield identical rule objects, so the caller
+ * sees at once what has changed, and one change among many Services costs little more than comparing references.
  */
 export function createRules(): Rules {
   let known = new Map<string, Known>();
@@ -315,7 +335,8 @@ export function createRules(): Rules {
       const one = known.get(nameOf(services[i]!));
       if (one) changed.add(Object.assign(one, { service: services[i] }));
     }
-    // All slices are replaced at once: one that has moved is also the old slice at its next place.
+    // All slices are replaced in one step, because a slice that has moved in the list is both the new slice at one
+    // index and the old slice at another.
     const successors = new Map(slicePlaces.map((i) => [before.slices[i], slices[i]!]));
     for (const name of new Set(slicePlaces.map((i) => byService(slices[i]!)[0]))) {
       const one = known.get(name ?? '');
@@ -359,7 +380,7 @@ export function createRules(): Rules {
   return Object.assign((...facts: Facts) => atOnce(steps(...facts)), { steps });
 }
 
-/** The same for once, in the order of their ids. */
+/** Computes the rules of all Services once, without caching, sorted by id. */
 export function serviceRules(
   services: Service[],
   slices: EndpointSlice[],
@@ -368,7 +389,7 @@ export function serviceRules(
   return createRules()(services, slices, host).toSorted((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
 }
 
-/** The health checks of Services whose load balancer sends only to machines with endpoints. */
+/** Returns the health checks of Services whose load balancer sends traffic only to machines with endpoints. */
 export function healthChecks(
   services: readonly Service[],
   slicesOf: (service: Service) => readonly EndpointSlice[],

@@ -1,16 +1,17 @@
 /**
- * Names of the cluster, after Kubernetes' DNS specification 1.1.0: a question and a view of the objects in, records out. Pure.
+ * Resolves cluster names according to Kubernetes' DNS specification 1.1.0: it takes a question and a view of the
+ * objects, and returns records. Pure.
  *
- *   web.shop.svc.cluster.local              A, AAAA of the Service, or of each ready endpoint of a headless one
- *   db-0.db.shop.svc.cluster.local          one endpoint, by its hostname or its address with dashes
- *   _http._tcp.web.shop.svc.cluster.local   SRV of a named port
- *   10-64-0-7.shop.pod.cluster.local        a Pod by its address
- *   1.0.65.10.in-addr.arpa                  PTR
+ * - web.shop.svc.cluster.local: A, AAAA of the Service, or of each ready endpoint of a headless Service
+ * - db-0.db.shop.svc.cluster.local: one endpoint, by its hostname or its address with dashes
+ * - _http._tcp.web.shop.svc.cluster.local: SRV of a named port
+ * - 10-64-0-7.shop.pod.cluster.local: a Pod by its address
+ * - 1.0.65.10.in-addr.arpa: PTR
  *
- * and of Services of several clusters, after KEP-1645:
+ * It also resolves multi-cluster Services according to KEP-1645:
  *
- *   web.shop.svc.clusterset.local           as above, over all clusters
- *   db-0.berlin.db.shop.svc.clusterset.local   one endpoint of a headless Service, in the cluster berlin
+ * - web.shop.svc.clusterset.local: as above, across all clusters
+ * - db-0.berlin.db.shop.svc.clusterset.local: one endpoint of a headless Service, in the cluster berlin
  */
 import type { Answer, Question, RecordType } from 'dns-packet';
 import { isWithin, parseCidr } from '#src/api/cidr.ts';
@@ -21,17 +22,20 @@ import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { addressKey, type DnsView } from './view.ts';
 
 export const SCHEMA_VERSION = '1.1.0';
-/** Of KEP-1645's own specification. */
+/** The version of KEP-1645's DNS specification. */
 const CLUSTERSET_VERSION = '1.0.0';
 /** The TTL of every record: a Pod that has moved is found again within this time. */
 export const TTL_SECONDS = 5;
-/** ExternalNames that name each other. */
+/** The longest chain of ExternalName Services that is followed. */
 const ALIASES_MAX = 8;
 const LABEL_BYTES_MAX = 63;
-/** Names of SRV records whose addresses come with them. Each is looked for among all endpoints, and few fit a packet. */
+/**
+ * The maximum number of SRV targets whose addresses are added to a reply. Each is looked up among all endpoints, and
+ * few fit into a packet.
+ */
 const TARGETS_MAX = 32;
 
-/** A TXT record of ours: which cluster this server is of. */
+/** Returns the name of Kontiki's own TXT record that identifies the cluster of a DNS server. */
 export const clusterIdName = (zone: string): string => `cluster-id.dns.${zone}`;
 
 export interface Reply {
@@ -40,7 +44,7 @@ export interface Reply {
   answers: Answer[];
   authorities: Answer[];
   additionals: Answer[];
-  /** The question to ask other resolvers, where an alias leads out of the cluster. */
+  /** The question to forward to upstream resolvers, if an alias points outside the cluster. */
   next?: Question;
 }
 
@@ -50,7 +54,10 @@ interface Target {
   ports: { name: string; protocol: string; port: number }[];
 }
 
-/** Undefined if this cluster knows nothing of the name; a resolver outside of it may. */
+/**
+ * Answers a question from the cluster's objects. Returns undefined if the name is not the cluster's, so that an
+ * upstream resolver may know it.
+ */
 export function answer(question: Question, view: DnsView): Reply | undefined {
   const name = question.name.toLowerCase().replace(/\.$/, '');
   if (name === view.zone || name.endsWith(`.${view.zone}`)) return ofZone({ ...question, name }, view);
@@ -61,8 +68,8 @@ export function answer(question: Question, view: DnsView): Reply | undefined {
 }
 
 /**
- * Services across clusters (KEP-1645). Each is found by the name of its derived Service. This zone is never forwarded: an
- * outside resolver would learn this cluster's names, and could answer with its own addresses.
+ * Resolves a multi-cluster Service (KEP-1645) through the name of its derived Service. This zone is never forwarded,
+ * because an outside resolver would learn this cluster's names and could answer with its own addresses.
  */
 function ofClusterset(question: Question, view: DnsView): Reply {
   return ofZone(question, {
@@ -79,7 +86,7 @@ function ofClusterset(question: Question, view: DnsView): Reply {
   });
 }
 
-/** Endpoints of two clusters may have the same name. */
+/** Appends the source cluster to each hostname, because endpoints in two clusters may have the same name. */
 function belowCluster(slice: EndpointSlice): EndpointSlice {
   const cluster = slice.metadata.labels?.[SOURCE_LABEL] ?? '';
   const endpoints = (slice.endpoints ?? []).map((one) => ({ ...one, hostname: `${hostnameOf(one)}.${cluster}` }));
@@ -104,7 +111,7 @@ function ofZone(question: Question, view: DnsView, aliases = 0): Reply {
   return { code: 'NOERROR', answers, authorities: [], additionals: targetsOf(answers, view) };
 }
 
-/** Types without a name in the library are left to the client that asks for them. */
+/** Returns true for a query of type ANY, which matches records of every type. */
 const isAny = (type: string): boolean => type === 'ANY';
 
 function followed(alias: Answer & { data: unknown }, question: Question, view: DnsView, aliases: number): Reply {
@@ -117,7 +124,7 @@ function followed(alias: Answer & { data: unknown }, question: Question, view: D
   return { ...reply, answers: [alias, ...reply.answers] };
 }
 
-/** NODATA, with which resolvers remember how long they may. */
+/** Builds a NODATA reply. Its SOA record tells resolvers how long they may cache it. */
 function nothing(view: DnsView): Reply {
   return { code: 'NOERROR', answers: [], authorities: [authorityOf(view)], additionals: [] };
 }
@@ -129,7 +136,7 @@ function authorityOf({ zone }: DnsView): Answer {
     data: {
       mname: `ns.dns.${zone}`,
       rname: `hostmaster.${zone}`,
-      // The zone is never copied, so the number need not grow.
+      // The zone is never transferred, so the serial number need not increase.
       serial: 1,
       refresh: 7200,
       retry: 1800,
@@ -152,7 +159,10 @@ function addressRecords(name: string, ips: readonly string[]): Answer[] {
   );
 }
 
-/** Labels from the zone outwards. Undefined if there is no such name; empty: it is above others, or has nothing itself. */
+/**
+ * Returns the records of a name whose labels are given from the zone outwards. Undefined means that the name does not
+ * exist; an empty list means that it exists without records of its own.
+ */
 function recordsAt(path: readonly string[], name: string, view: DnsView): Answer[] | undefined {
   const [kind, namespace, first, ...rest] = path;
   if (kind === undefined) return [authorityOf(view), { ...record('NS', name), data: `ns.dns.${view.zone}` }];
@@ -183,7 +193,7 @@ function podRecords(label: string, namespace: string, name: string, view: DnsVie
 function serviceRecords(service: Service, rest: readonly string[], name: string, view: DnsView): Answer[] | undefined {
   const { type, externalName = '', clusterIP, clusterIPs, ports = [] } = service.spec ?? {};
   if (type === 'ExternalName') {
-    // An address in place of a name cannot be resolved, and a longer label does not fit a packet.
+    // An IP address in place of a name cannot be resolved, and an overlong label cannot be encoded in a packet.
     const target = externalName.replace(/\.$/, '');
     const isName =
       target !== '' && !isIpv4(target) && target.split('.').every((label) => label.length <= LABEL_BYTES_MAX);
@@ -218,7 +228,7 @@ function serviceRecords(service: Service, rest: readonly string[], name: string,
   return ips.length === 0 ? undefined : addressRecords(name, [...new Set(ips)]);
 }
 
-/** `_tcp` alone is above the ports, and has nothing itself. */
+/** Returns the SRV records below a protocol label. A name such as `_tcp` alone exists but has no records. */
 function portsBelow(targets: Target[], rest: readonly string[], name: string, own: string): Answer[] | undefined {
   const [protocol = '', port, ...more] = rest;
   const among = { own, protocol: protocol.slice(1), ...(port === undefined ? {} : { port: port.slice(1) }) };
@@ -246,7 +256,7 @@ function portRecords(
   return [...found.values()].map((data) => ({ ...record('SRV', name), data: { ...data, priority: 0, weight } }));
 }
 
-/** The endpoints that can be found, in the order of their addresses, so that a client that asks twice sees no difference. */
+/** Returns the resolvable endpoints, sorted by address so that repeated queries get the same reply. */
 function endpointsOf(service: Service, view: DnsView): Target[] {
   const { namespace = '', name = '' } = service.metadata;
   const isOpen = service.spec?.publishNotReadyAddresses === true;
@@ -271,7 +281,7 @@ function portsOf({ ports }: EndpointSlice): Target['ports'] {
   );
 }
 
-/** The addresses of the names in SRV records, so that clients need not ask again. */
+/** Returns the address records of the SRV targets, so that clients need no further query. */
 function targetsOf(answers: readonly Answer[], view: DnsView): Answer[] {
   const names = new Set(answers.flatMap((one) => (one.type === 'SRV' ? [one.data.target] : [])));
   return [...names].slice(0, TARGETS_MAX).flatMap((name) => {
@@ -283,7 +293,9 @@ function targetsOf(answers: readonly Answer[], view: DnsView): Answer[] {
   });
 }
 
-/** `1.0.65.10.in-addr.arpa`, and ip6.arpa with a digit a label. */
+/**
+ * Parses the address in a reverse name such as `1.0.65.10.in-addr.arpa`, or in ip6.arpa with one hex digit per label.
+ */
 function addressOfPointer(name: string): string | undefined {
   const four = /^((?:\d{1,3}\.){4})in-addr\.arpa$/.exec(name)?.[1];
   if (four !== undefined) return four.split('.').slice(0, 4).toReversed().join('.');
@@ -317,7 +329,7 @@ function ofAddress(question: Question, ip: string, view: DnsView): Reply | undef
 }
 
 function endpointNames(key: string, view: DnsView): { hostname: string; service: string; namespace: string }[] {
-  // Endpoints of an exported headless Service are in a slice of its import, too.
+  // Skip imported slices, because the endpoints of an exported headless Service also appear in a slice of its import.
   const own = view.slicesAt(key).filter(({ metadata }) => metadata.labels?.[SOURCE_LABEL] === undefined);
   return own.flatMap(({ metadata, endpoints }) => {
     const service = metadata.labels?.[SERVICE_NAME_LABEL] ?? '';

@@ -24,28 +24,35 @@ import { type DnsInformers, podIndices, serviceIndices, sliceIndices, viewOf } f
 
 const RETRY_MS = 5000;
 const COALESCE_MS = 20;
-/** The longest time that Pods wait for their resolver's address. */
+/** The longest time that Pods wait for their resolver's address to be determined. */
 const LOOK_MS = 5000;
 
 export interface Dns {
   start(): void;
   stop(): Promise<void>;
-  /** The reasons why names are not answered, in sentences for the node's condition. */
+  /** Returns the reasons why DNS queries are not answered, as sentences for the node's condition. */
   limits(): string[];
   /**
-   * Returns true if Pods that ask at the address of kube-dns get answers, or will in a moment. A Pod keeps its resolv.conf for
-   * life.
+   * Returns true if Pods that query the kube-dns address get answers, or soon will. This matters because a Pod's
+   * resolv.conf never changes.
    */
   isReachable(): boolean;
-  /** The address that Pods of this node ask in place of kube-dns; undefined if they ask kube-dns. */
+  /** The address that this node's Pods query instead of kube-dns; undefined if they use kube-dns. */
   ownAddress(): string | undefined;
   /**
-   * Resolves soon, when this node has looked for other clusters once. A Pod that got its resolver earlier would keep it for life.
+   * Resolves once this node has checked for other clusters' DNS servers, or after a short timeout. A Pod that was given
+   * its resolver earlier would keep a wrong one for its whole life.
    */
   looked(): Promise<void>;
-  /** IP:PORT where Pods must get answers from this node; `pending`: it is about to listen; undefined: kube-dns is not this node's to serve. */
+  /**
+   * Returns the IP:PORT at which this node must answer its Pods; `pending` if it is about to listen; undefined if this
+   * node does not serve kube-dns.
+   */
   serverForPods(): string | undefined;
-  /** A query has failed: gives this host the address of kube-dns again, in case another program removed it. */
+  /**
+   * Call this after a failed query. It assigns the kube-dns address to this host again, in case another program removed
+   * it.
+   */
   repair(): void;
 }
 
@@ -55,7 +62,7 @@ export function createDns(options: {
   random: Random;
   log: Log;
   datagrams: Datagrams;
-  /** Make an address of a Service one of this host's. */
+  /** Assigns a Service's address to this host. */
   claimAddress: (ip: string) => Promise<void>;
   surroundings: () => DnsSurroundings;
   metrics?: Metrics | undefined;
@@ -66,7 +73,8 @@ export function createDns(options: {
   const informers = informersOf(options.cache);
   const looked = Promise.withResolvers<void>();
   const view = viewOf(informers, { ...config, serverIps: () => servers.ips() });
-  // A host that finds names of the cluster by this address has no other help in it.
+  // Exclude this node's own DNS addresses from the upstreams. A host may list one to resolve cluster names, but it
+  // cannot resolve anything else.
   const upstreams = (): DnsSurroundings => {
     const { servers: all, ...rest } = surroundings();
     return { ...rest, servers: all.filter(({ host, port }) => port !== DNS_PORT || !servers.isOwn(host)) };
@@ -85,7 +93,7 @@ export function createDns(options: {
     return (service.spec?.clusterIPs ?? [service.spec?.clusterIP ?? '']).filter((ip) => ip !== '' && ip !== 'None');
   }
 
-  /** Returns the pause until the next time, where one is needed. */
+  /** Binds the DNS servers to the desired addresses. Returns the delay until a retry, if one is needed. */
   async function bind(): Promise<number> {
     isBinding = true;
     const wanted = wantedIps();
@@ -93,7 +101,7 @@ export function createDns(options: {
     appliedIps = wanted.join();
     isBinding = false;
     looked.resolve();
-    // The zone names its servers.
+    // Drop the cached replies, because the zone's records include its servers' addresses.
     responder.forget();
     if (isStopped) await servers.close();
     return isWhole ? Infinity : RETRY_MS;
@@ -106,7 +114,7 @@ export function createDns(options: {
       lookTimer = clock.after(LOOK_MS, looked.resolve);
       for (const informer of Object.values(informers)) informer.start();
       const synced = Object.values(informers).map((informer) => informer.synced());
-      // Before all objects are listed, existing names would be answered as missing.
+      // Wait for the informers to sync, or existing names would be answered as missing.
       void Promise.all(synced).then(() => {
         if (isStopped) return;
         const isOfServer = ({ metadata }: KubeObject): boolean =>

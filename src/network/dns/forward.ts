@@ -1,7 +1,7 @@
 /**
- * Resolves names outside of the cluster: it asks the machine's resolvers, or those that a stub domain names, and remembers the
- * answers. Equal questions are asked once. A question that comes back in the same mixture of capital and small letters in which it
- * was sent went in a circle.
+ * Resolves names outside the cluster by forwarding them to the machine's resolvers, or to those of a stub domain, and
+ * caches the answers. Identical concurrent questions are sent once. A question that comes back with the same random
+ * letter case with which it was sent reveals a forwarding loop.
  */
 import { decode, type Answer, type Question, encode } from 'dns-packet';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -21,7 +21,7 @@ const LOOP: ExpiringProblemKind = {
   expiresMs: 600_000,
 };
 
-/** Together within the 5 s after which clients ask again. */
+/** The number of attempts, which together fit within the 5 s after which clients retry. */
 const ATTEMPTS_MAX = 3;
 /** A resolver that did not answer is tried last for this long. */
 const AVOID_MS = 10_000;
@@ -31,23 +31,26 @@ const CACHED_BYTES_MAX = 4096;
 const POSITIVE_SECONDS_MAX = 3600;
 const NEGATIVE_SECONDS_MAX = 30;
 const FAILURE_MS = 1000;
-/** This many letters in the same mix of cases are no accident. */
+/** The minimum number of letters in a name for a matching letter case to be more than coincidence. */
 const TELLING_LETTERS = 12;
 const REPORT_AGAIN_MS = 60_000;
 
 export interface Upstreams {
   /** Resolvers for all names outside of the stub domains. */
   servers: readonly DatagramTarget[];
-  /** The resolvers of each stub domain, whose name is in small letters. */
+  /** The resolvers of each stub domain, keyed by its lower-case name. */
   stubDomains: Readonly<Record<string, readonly DatagramTarget[]>>;
 }
 
 export interface Forwarder {
-  /** Never rejects: a name that cannot be resolved is answered with SERVFAIL, and with REFUSED where there is no resolver. */
+  /**
+   * Resolves a question upstream. Never rejects: the reply is SERVFAIL if the name cannot be resolved, and REFUSED if
+   * there is no resolver.
+   */
   ask(question: Question, options: { dnssec: boolean }): Promise<Reply>;
-  /** Returns true if this is a question of ours that a resolver has sent on to us. */
+  /** Returns true if this is one of our own questions that a resolver has forwarded back to us. */
   isEcho(spokenName: string): boolean;
-  /** A resolver that asks us what we ask it, as a sentence for the node's condition. */
+  /** Describes a detected forwarding loop, as a sentence for the node's condition. */
   trouble(): string | undefined;
 }
 
@@ -71,7 +74,7 @@ export function createForwarder(options: {
     idle: { clock, ms: 1000 * POSITIVE_SECONDS_MAX },
   });
   const inFlight = new Map<string, Promise<Reply>>();
-  /** The letters in which names are being asked for. */
+  /** The names of the questions in flight, in the letter case with which they were sent. */
   const spoken = new Set<string>();
   const resolver = createResolver({ datagrams, clock, random, log, spoken });
   const failedAtMs = new Map<string, number>();
@@ -107,7 +110,8 @@ export function createForwarder(options: {
         return reply;
       } catch (error) {
         const hasAnswered = error instanceof Fault && error.code === 'DNS_REFUSED';
-        // A resolver that cannot find this name may be the only one that knows others.
+        // A resolver that responded with an error is not avoided, because it may be the only one that knows other
+        // names.
         if (!hasAnswered) failedAtMs.set(nameOf(server), clock.monotonicMs());
         log.debug('a resolver was of no help', { resolver: nameOf(server), why: messageOf(error) });
         // Asking the same server again would give the same answer.
@@ -138,7 +142,8 @@ export function createForwarder(options: {
     },
     isEcho(spokenName) {
       if (!spoken.has(spokenName) || spokenName.replaceAll(/[^a-z]/gi, '').length < TELLING_LETTERS) return false;
-      // The chosen letters may by chance be all small ones, as other clients write them, and A and AAAA come together.
+      // The random case may happen to be all lower case, as other clients write names, and their A and AAAA queries
+      // arrive together. So that proves no loop.
       if (spokenName === spokenName.toLowerCase()) return false;
       const nowMs = clock.monotonicMs();
       const servers = upstreams().servers.map(nameOf).join(', ');
@@ -177,7 +182,7 @@ function readReply(message: Uint8Array, ageSeconds: number): Reply {
 
 /** RFC 2308 §5: the zone's SOA record gives the TTL of a negative answer. */
 function secondsToKeep({ code, answers, authorities }: Reply, asked: string): number {
-  // An alias to a name without such records is none.
+  // An alias to a name without records of the requested type is a negative answer too.
   const isNegative = code !== CODE.NOERROR || !answers.some(({ type }) => type === asked || asked === 'ANY');
   const ttls = answers.map((one) => ('ttl' in one ? (one.ttl ?? 0) : 0));
   if (!isNegative) return Math.min(POSITIVE_SECONDS_MAX, ...ttls);
@@ -189,30 +194,36 @@ function secondsToKeep({ code, answers, authorities }: Reply, asked: string): nu
 const ATTEMPT_MS = 1500;
 /** How long a resolver is assumed not to support EDNS; it may be replaced by one that does. */
 const PLAIN_MS = 60 * 60_000;
-/** Packets get lost, so silence proves less than an error, and is remembered for a shorter time. */
+/**
+ * How long EDNS is avoided after timeouts. Packets get lost, so a timeout proves less than an error and is remembered
+ * for a shorter time.
+ */
 const PLAIN_AFTER_SILENCE_MS = 5 * 60_000;
 const TELLING_SILENCES = 2;
-/** Bytes of the header before it. */
+/** The offset of the question, after the 12-byte header. */
 const QUESTION_AT = 12;
 
 interface Resolver {
-  /** As it was sent, but in small letters. Faults: DATAGRAM_TIMEOUT, DATAGRAM_UNREACHABLE. */
+  /**
+   * Sends a question and returns the reply, with its name in lower case. Faults: DATAGRAM_TIMEOUT,
+   * DATAGRAM_UNREACHABLE.
+   */
   ask(target: DatagramTarget, question: Question, options: { dnssec: boolean }): Promise<Uint8Array>;
 }
 
 interface Memory {
   plainUntilMs: number;
-  /** The resolver has answered a question with EDNS. */
+  /** True if the resolver has answered a question with EDNS. */
   takesEdns: boolean;
-  /** Questions with EDNS that had no answer since the last that had one. */
+  /** The number of consecutive EDNS questions that timed out. */
   silences: number;
-  /** The last question was among them, so the next one is asked without EDNS. */
+  /** True if the last EDNS question timed out, so that the next is sent without EDNS. */
   triesPlain: boolean;
 }
 
 /**
- * One question to one resolver. Some resolvers do not know EDNS (RFC 6891): they answer such a question with an error, or drop
- * it. They are asked again without EDNS, and that is remembered.
+ * Sends one question to one resolver. Some resolvers do not support EDNS (RFC 6891) and answer such a question with an
+ * error or drop it. They are queried again without EDNS, and that is remembered.
  */
 const nameOf = ({ host, port }: DatagramTarget): string => (port === 53 ? host : `${host}:${port}`);
 const codeOf = (message: Uint8Array): number => (message[3] ?? 0) & 15;
@@ -220,11 +231,11 @@ const isCut = (message: Uint8Array): boolean => ((message[2] ?? 0) & 2) !== 0;
 
 interface Way {
   way: DatagramWay;
-  /** Undefined: without EDNS. */
+  /** The EDNS options; undefined sends the question without EDNS. */
   edns: { dnssec: boolean } | undefined;
 }
 
-/** `spoken` has the letters in which names are being asked for. */
+/** Creates a resolver client. `spoken` collects the names in flight, in the letter case with which they were sent. */
 function createResolver(options: {
   datagrams: Datagrams;
   clock: Clock;
@@ -255,8 +266,8 @@ function createResolver(options: {
   }
 
   /**
-   * An answer that does not fit into a datagram is asked for by TCP. If the resolver is not reached by TCP, its partial answer is
-   * better than none.
+   * Sends a question over UDP, and repeats it over TCP if the reply is truncated. If the resolver cannot be reached
+   * over TCP, the truncated reply is returned.
    */
   async function exchange(target: DatagramTarget, question: Question, edns: Way['edns']): Promise<Uint8Array> {
     const reply = await send(target, question, { way: 'udp', edns });
@@ -278,7 +289,7 @@ function createResolver(options: {
       if (isTrial && memory.silences >= TELLING_SILENCES) remember(target, memory, PLAIN_AFTER_SILENCE_MS);
       return reply;
     } catch (error) {
-      // The resolver is silent with and without EDNS.
+      // The resolver does not respond with or without EDNS, so EDNS is not the cause.
       memory.silences = 0;
       throw error;
     }
@@ -338,8 +349,8 @@ const optionOf = ({ dnssec }: { dnssec: boolean }) => ({
 });
 
 /**
- * RFC 6891 §7 wants FORMERR; others say NOTIMP, or SERVFAIL. A resolver that knows EDNS has an OPT record in its answer, and the
- * error is about something else.
+ * Returns true if an error reply may mean that EDNS is unsupported. RFC 6891 §7 requires FORMERR, but some resolvers
+ * send NOTIMP or SERVFAIL. A resolver that supports EDNS includes an OPT record, and then the error has another cause.
  */
 function mayBeForEdns(reply: Uint8Array): boolean {
   const code = codeOf(reply);
@@ -347,21 +358,24 @@ function mayBeForEdns(reply: Uint8Array): boolean {
   try {
     return !(decode(Buffer.from(reply)).additionals ?? []).some(({ type }) => type === 'OPT');
   } catch {
-    return true; // The records cannot be read, and count as missing.
+    return true; // Records that cannot be parsed count as having no OPT record.
   }
 }
 
-/** Mixes the cases of the name's letters. By them a question of ours is recognised when a resolver sends it back to us. */
+/** Randomizes the case of a name's letters, so that our own question can be recognized if a resolver sends it back. */
 function mixCases(name: string, random: Random): string {
   const bytes = random.bytes(name.length);
   return [...name].map((letter, i) => ((bytes[i] ?? 0) & 1 ? letter.toUpperCase() : letter)).join('');
 }
 
-/** Records refer to the name in the question, and would show its mixed letters to the client. */
+/**
+ * Lower-cases the question name in a reply. Records point to that name, and would otherwise show the random case to the
+ * client.
+ */
 function unmixed(reply: Uint8Array, name: string): Uint8Array {
   const plain = new Uint8Array(reply);
   const end = Math.min(plain.length, QUESTION_AT + name.length + 1);
-  // The lengths of labels are below 64, where no letter is.
+  // Label lengths are below 64, so they are never mistaken for letters.
   for (let at = QUESTION_AT; at < end; at += 1) {
     const byte = plain[at] ?? 0;
     if (byte >= 65 && byte <= 90) plain[at] = byte + 32;
@@ -372,12 +386,12 @@ function unmixed(reply: Uint8Array, name: string): Uint8Array {
 function isReplyTo(reply: Uint8Array, { id, question }: { id: number; question: Question }): boolean {
   if (reply.length < QUESTION_AT || ((reply[0] ?? 0) << 8) + (reply[1] ?? 0) !== id || ((reply[2] ?? 0) & 0x80) === 0)
     return false;
-  // A resolver that could not read the question does not repeat it.
+  // A resolver that could not parse the question does not repeat it in its reply.
   if (reply[4] === 0 && reply[5] === 0) return codeOf(reply) === CODE.FORMERR || codeOf(reply) === CODE.NOTIMP;
   try {
     const [told] = decode(Buffer.from(reply)).questions ?? [];
     return told?.type === question.type && told.name.toLowerCase() === question.name;
   } catch {
-    return false; // The message is junk or not whole: the right one may still come.
+    return false; // The message is malformed or incomplete, and the real reply may still arrive.
   }
 }

@@ -1,10 +1,10 @@
 /**
- * Takes questions out of packets and packets out of replies (RFC 1035, EDNS of RFC 6891). Messages that are no questions are
- * refused cheaply. Pure.
+ * Parses DNS queries and encodes replies (RFC 1035, with the EDNS of RFC 6891). Messages that are not queries are
+ * rejected cheaply. Pure.
  */
 import { type Answer, decode, encode, type Question } from 'dns-packet';
 
-/** The codes in use here, by number (RFC 1035 §4.1.1). */
+/** The response codes used here (RFC 1035 §4.1.1). */
 export const CODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5 } as const;
 
 const HEADER_BYTES = 12;
@@ -12,7 +12,7 @@ const PLAIN_UDP_BYTES = 512;
 /** The size of a packet that passes every usual network in one piece (DNS flag day 2020). */
 export const UDP_BYTES_MAX = 1232;
 const TCP_BYTES_MAX = 65_535;
-/** A question may come with EDNS and a signature. */
+/** The maximum number of additional records in a query: one for EDNS and one for a signature. */
 const ADDITIONALS_MAX = 2;
 
 const FLAG = { response: 0x8000, authoritative: 0x0400, truncated: 0x0200, desired: 0x0100, available: 0x0080 };
@@ -20,21 +20,21 @@ const FLAG = { response: 0x8000, authoritative: 0x0400, truncated: 0x0200, desir
 export interface Asked {
   id: number;
   question: Question;
-  /** The question as it came: an answer repeats it to the letter. */
+  /** The question exactly as it was received, which a reply repeats byte for byte. */
   questionBytes: Uint8Array;
   recursionDesired: boolean;
-  /** Undefined: the client speaks no EDNS. */
+  /** The client's EDNS options; undefined if it does not use EDNS. */
   edns: { dnssec: boolean } | undefined;
-  /** The most bytes of an answer. */
+  /** The maximum size of the reply. */
   bytesMax: number;
 }
 
-/** The answer to a packet that is no proper question: a code, or nothing at all. */
+/** How to respond to a malformed query: with an error code, or not at all (undefined). */
 export type Junk = { refuse: number; id: number; questionBytes: Uint8Array } | undefined;
 
 export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | { junk: Junk } {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
-  // Answers to answers would go back and forth forever.
+  // Never reply to a response, or two servers could answer each other forever.
   if (bytes.length < HEADER_BYTES || (bytes.readUInt16BE(2) & FLAG.response) !== 0) return { junk: undefined };
   const id = bytes.readUInt16BE(0);
   const flags = bytes.readUInt16BE(2);
@@ -53,7 +53,7 @@ export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | {
     const [question] = packet.questions ?? [];
     if (question === undefined) return refuse(CODE.FORMERR);
     if (question.class !== 'IN') return refuse(CODE.REFUSED, questionBytes);
-    // Labels with dots or stray bytes in them would be other names when they are passed on.
+    // Reject labels that contain dots or stray bytes, because they would become different names when forwarded.
     if (
       !encode({ questions: [question] })
         .subarray(HEADER_BYTES)
@@ -72,11 +72,14 @@ export function readQuestion(message: Uint8Array, way: 'udp' | 'tcp'): Asked | {
       bytesMax: way === 'tcp' ? TCP_BYTES_MAX : udpBytes,
     };
   } catch {
-    return refuse(CODE.FORMERR); // Lengths that lead out of the packet, pointers in a circle.
+    return refuse(CODE.FORMERR); // The packet has lengths that exceed it, or a loop of compression pointers.
   }
 }
 
-/** Undefined where the name does not end, or is shortened, which a first name cannot be. */
+/**
+ * Returns the offset of the question's end; undefined if the name is unterminated or compressed, which the first name
+ * cannot be.
+ */
 function questionEnd(bytes: Buffer): number | undefined {
   let at = HEADER_BYTES;
   for (let length = bytes[at]; length !== 0; length = bytes[at]) {
@@ -95,7 +98,7 @@ export interface Reply {
   authoritative: boolean;
 }
 
-/** A code alone. */
+/** Builds a reply with a response code and no records. */
 export const nothing = (code: number): Reply => ({
   code,
   answers: [],
@@ -113,18 +116,20 @@ function header(
   return bytes;
 }
 
-/** A record as it stands in a packet whose only question is `questionBytes`: the name asked for is named by its place. */
+/**
+ * Encodes a record. If its name is the queried name `owner`, it is replaced by a compression pointer to the question.
+ */
 function recordBytes(record: Answer, owner: Uint8Array): Buffer {
   const bytes = encode({ type: 'response', answers: [record] }).subarray(HEADER_BYTES);
   const isSame = owner.length > 1 && bytes.subarray(0, owner.length).equals(owner);
   return isSame ? Buffer.concat([Uint8Array.of(0xc0, HEADER_BYTES), bytes.subarray(owner.length)]) : bytes;
 }
 
-/** Writes as many records as the client takes; it may ask for the others over TCP. */
+/** Encodes a reply with as many records as the client accepts. The client may request the rest over TCP. */
 export function writeReply(asked: Asked, reply: Reply): Buffer {
   const owner = Buffer.from(asked.questionBytes.subarray(0, -4));
   const spoken = owner.toString('latin1');
-  // Records carry the name in the letters of the question, so that it can be named by its place.
+  // Records have lower-case names, so they are matched against the lower-case question name for compression.
   const lower = Buffer.from(spoken.toLowerCase(), 'latin1');
   const edns = asked.edns
     ? [

@@ -1,6 +1,7 @@
 /**
- * The nodes of a cluster that share a host share the port of its DNS. The kernel would share the port among clusters, too, and give
- * each a part of the other's questions. So a node first asks which cluster answers there.
+ * Detects another cluster's DNS server on the same host. The nodes of one cluster on a host share their DNS port. The
+ * kernel would also share that port between clusters, giving each some of the other's queries. So a node first queries
+ * which cluster answers there.
  */
 import { decode, encode } from 'dns-packet';
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -8,8 +9,8 @@ import type { Datagrams, DatagramTarget } from '#src/base/ports/datagrams.ts';
 import { clusterIdName } from './answer.ts';
 
 /**
- * The kernel chooses the socket of a question by the port that it comes from, so one of this many nearly always reaches another
- * cluster.
+ * The number of probe queries. The kernel picks a socket by the query's source port, so one of this many nearly always
+ * reaches another cluster's server.
  */
 const QUESTIONS = 8;
 const PATIENCE_MS = 300;
@@ -22,12 +23,12 @@ async function clusterAt(datagrams: Datagrams, target: DatagramTarget, zone: str
     const [answer] = decode(Buffer.from(reply)).answers ?? [];
     return answer?.type === 'TXT' ? [answer.data].flat().join('') : undefined;
   } catch (error) {
-    if (isFault(error) || error instanceof RangeError) return undefined; // No server answers there, or none of Kontiki's.
+    if (isFault(error) || error instanceof RangeError) return undefined; // No server answers there, or the server is not Kontiki's.
     throw error;
   }
 }
 
-/** Returns true if nodes of this cluster answer there. Faults: DNS_OTHER_CLUSTER. */
+/** Returns true if nodes of this cluster answer at the target. Faults: DNS_OTHER_CLUSTER if another cluster answers. */
 export async function refuseOthers(
   datagrams: Datagrams,
   target: DatagramTarget,

@@ -1,37 +1,40 @@
 /**
- * Replies as they were sent, found by the bytes of the question, since most questions have been asked before. The code that adds a
- * reply has to forget it when it is no longer true.
+ * A cache of encoded replies, keyed by the bytes of the query, because most queries are repeats. The code that adds a
+ * reply must clear the cache when the reply becomes outdated.
  */
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { DatagramWay } from '#src/base/ports/datagrams.ts';
 
 const ENTRIES_MAX = { udp: 20_000, tcp: 1000 };
-/** A name with a thousand addresses has a long answer, for each way to write the name. */
+/**
+ * The byte limit of the cache. A name with a thousand addresses has a long reply, which is cached once for each
+ * spelling of the name.
+ */
 const BYTES_MAX = 32 * MIB;
-/** Longer questions carry more than a question, and seldom the same again. */
+/** The longest query that is cached. Longer queries carry extra data and are seldom repeated exactly. */
 const QUESTION_BYTES_MAX = 300;
 
 interface Known {
-  /** With the id of the first client that asked. */
+  /** The query bytes, with the id of the first client that sent it. */
   question: Uint8Array;
-  /** The replies are given in turn. */
+  /** The encoded replies, which are returned in rotation. */
   replies: readonly Uint8Array[];
   turn: number;
-  /** Pods of this namespace may mean a name that is found by their search list. */
+  /** The namespace whose Pods may have sent this query as the first step of their search list. */
   searchedBy: string | undefined;
 }
 
 interface Replies {
-  /** Over TCP answers may be longer. */
+  /** Finds a cached reply. Each transport has its own cache, because TCP replies may be longer. */
   find(way: DatagramWay, question: Uint8Array): Known | undefined;
-  /** Copies all bytes. */
+  /** Stores an entry, copying all its bytes. */
   keep(way: DatagramWay, known: Known): void;
   clear(): void;
 }
 
 export function createReplies(bytesMax = BYTES_MAX): Replies {
-  // Entries by the number that `numberOf` gives the question.
+  // The entries, keyed by the hash that `numberOf` computes for the query.
   const kept = {
     udp: new BoundedCache<number, Known>({ bytesMax: bytesMax * 0.75, entriesMax: ENTRIES_MAX.udp }),
     tcp: new BoundedCache<number, Known>({ bytesMax: bytesMax * 0.25, entriesMax: ENTRIES_MAX.tcp }),
@@ -55,7 +58,7 @@ export function createReplies(bytesMax = BYTES_MAX): Replies {
   };
 }
 
-/** A buffer for each would take more memory than most of them are long. */
+/** Copies the parts into one buffer, because a buffer for each would cost more memory than most parts are long. */
 function inOnePiece(parts: readonly Uint8Array[]): Uint8Array[] {
   const memory = new ArrayBuffer(parts.reduce((sum, { length }) => sum + length, 0));
   let end = 0;
@@ -68,8 +71,8 @@ function inOnePiece(parts: readonly Uint8Array[]): Uint8Array[] {
 }
 
 /**
- * A number for all bytes but the id, which differs each time (as FNV-1a, but of four bytes at a time). A map with texts as keys
- * would cost more than the rest of an answer from it. Two questions may have one number: then the later one is remembered.
+ * Hashes all bytes of a query except its id (like FNV-1a, but four bytes at a time). A map with string keys would cost
+ * more than the rest of a cached lookup. If two queries collide, the later one is cached.
  */
 function numberOf(question: Uint8Array): number {
   let number = FNV_START;
@@ -77,7 +80,7 @@ function numberOf(question: Uint8Array): number {
   for (; i + 3 < question.length; i += 4) {
     const four = question[i]! | (question[i + 1]! << 8) | (question[i + 2]! << 16) | (question[i + 3]! << 24);
     number = fnvStep(number, four);
-    // The product of the highest bits stays in the highest bits, so they are mixed into the lower ones.
+    // Multiplication never carries the high bits downwards, so they are mixed into the low bits.
     number ^= number >>> 15;
   }
   for (; i < question.length; i += 1) number = fnvStep(number, question[i]!);
@@ -90,7 +93,10 @@ function isSame(a: Uint8Array, b: Uint8Array): boolean {
   return true;
 }
 
-/** The reply with the id of this question. The caller sends or copies it at once: a later answer is written into the same bytes. */
+/**
+ * Returns the next reply in the rotation, with this query's id. The caller must send or copy it immediately, because a
+ * later reply reuses the same bytes.
+ */
 export function nextReply(known: Known, question: Uint8Array): Uint8Array {
   const reply = known.replies[known.turn]!;
   known.turn = known.turn + 1 === known.replies.length ? 0 : known.turn + 1;

@@ -1,4 +1,7 @@
-/** From packet to packet: most questions are answered from what was encoded before, by their bytes. */
+/**
+ * Turns a query packet into a reply packet. Most queries are answered from the cache of encoded replies, by their
+ * bytes.
+ */
 import type { Answer } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -12,17 +15,17 @@ import { createReplies, nextReply } from './replies.ts';
 import { firstSearchOf, searched, searchesOf } from './search.ts';
 import { addressKey, type DnsView } from './view.ts';
 
-/** Orders in which the addresses of one name are given. */
+/** The maximum number of rotations in which the addresses of one name are returned. */
 const TURNS_MAX = 8;
 
-/** The resolvers of the machine's own programs, and what the settings put in their place. */
+/** The upstream resolvers and search domains: those of the machine, or their overrides from the settings. */
 export interface DnsSurroundings extends Upstreams {
   searches: readonly string[];
 }
 
 export interface Responder {
   handle: (message: Uint8Array, client: DatagramClient, send: (reply: Uint8Array) => void) => void;
-  /** Drop the encoded replies: they may be wrong now. */
+  /** Drops the cached replies, because they may be outdated. */
   forget(): void;
 }
 
@@ -83,7 +86,7 @@ export function createResponder(options: {
     const turns = inTurns(asked, response, client.way === 'udp' ? TURNS_MAX : 1);
     const fresh = { question: message, replies: turns, turn: 0, searchedBy };
     const reply = nextReply(fresh, message);
-    // Pods come and go too often for all answers to be forgotten each time.
+    // Pod names are not cached, because Pods change too often to clear the whole cache each time.
     if (!asked.question.name.toLowerCase().endsWith(`.pod.${view.zone}`)) replies.keep(client.way, fresh);
     const pod = clientPod(client.address, searchedBy);
     if (pod) {
@@ -123,7 +126,7 @@ export function createResponder(options: {
   return { handle, forget: () => replies.clear() };
 }
 
-/** Many programs take the first address: each gets its turn at being that. */
+/** Encodes the reply in several rotations. Many programs use the first address, so each address gets to be first. */
 function inTurns(asked: Asked, response: Reply, turnsMax: number): Buffer[] {
   const { answers } = response;
   const isPlain = answers.length > 1 && answers.every(({ type }) => type === 'A' || type === 'AAAA');

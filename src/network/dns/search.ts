@@ -1,6 +1,7 @@
 /**
- * With ndots:5 a Pod asks for `example.com` five times, once for each domain of its search list, and each time for two types. The
- * first question is answered with what the last one would have found, behind an alias.
+ * Expands a Pod's search list on the server. With ndots:5, a Pod queries `example.com` five times, once for each domain
+ * of its search list, and each time for two record types. The first query is answered with what the last would have
+ * found, behind a CNAME.
  */
 import type { Answer, Question } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
@@ -10,7 +11,10 @@ import type { DnsView } from './view.ts';
 
 const SEARCHES_MAX = 32;
 
-/** The search list of the Pod's resolv.conf, as the kubelet writes it; undefined where it is not that of the cluster. */
+/**
+ * Returns the search list that the kubelet writes to the Pod's resolv.conf; undefined if the Pod does not use the
+ * cluster DNS.
+ */
 export function searchesOf(pod: NetworkPod, zone: string, ofMachine: readonly string[]): string[] | undefined {
   const { dnsPolicy = 'ClusterFirst', dnsConfig } = pod.spec ?? {};
   if (!dnsPolicy.startsWith('ClusterFirst')) return undefined;
@@ -18,7 +22,7 @@ export function searchesOf(pod: NetworkPod, zone: string, ofMachine: readonly st
   return [...new Set([...own, ...ofMachine, ...(dnsConfig?.searches ?? [])])].slice(0, SEARCHES_MAX);
 }
 
-/** The namespace whose Pods ask for this name first, when they look for another one. */
+/** Returns the namespace whose Pods would send this query as the first step of their search list. */
 export function firstSearchOf({ name, type }: Question, zone: string): string | undefined {
   if (type !== 'A' && type !== 'AAAA') return undefined;
   const end = `.svc.${zone}`;
@@ -26,7 +30,10 @@ export function firstSearchOf({ name, type }: Question, zone: string): string | 
   return lower.endsWith(end) ? lower.slice(0, -end.length).split('.').slice(1).at(-1) : undefined;
 }
 
-/** Undefined when nothing was found, or a resolver failed: then the client continues by itself. */
+/**
+ * Resolves a name through the rest of the search list. Returns undefined if nothing was found or a resolver failed, in
+ * which case the client continues the search itself.
+ */
 export async function searched(
   question: Question,
   searches: readonly string[],
@@ -36,11 +43,12 @@ export async function searched(
   const lower = question.name.toLowerCase();
   if (first === undefined || !lower.endsWith(`.${first}`)) return undefined;
   const sought = lower.slice(0, -first.length - 1);
-  // The name is that of an endpoint that is not ready. The client is waiting for it, and does not mean an external name.
+  // The name belongs to an endpoint that is not ready. The client is waiting for that endpoint and does not mean an
+  // external name.
   if (view.service(first.split('.')[0] ?? '', sought.split('.').at(-1) ?? '') !== undefined) return undefined;
-  // In the domain `.`, which systemd writes, a name is found as it stands.
+  // With the search domain `.`, which systemd writes, the name is looked up unchanged.
   const names = [...others.map((domain) => `${sought}.${domain.toLowerCase()}`.replace(/\.+$/, '')), sought];
-  // A single word is looked for in the domains only.
+  // A single-label name is looked up only with the search domains appended.
   for (const name of new Set(names.filter((one) => one.includes('.')))) {
     const found = answer({ ...question, name }, view);
     if (found?.code === 'NXDOMAIN') continue;

@@ -12,37 +12,43 @@ import type { Responder } from './respond.ts';
 
 export interface DnsConfig {
   zone: string;
-  /** The address ranges of Pods and Services: the names of these addresses are asked of no other resolver. */
+  /** The address ranges of Pods and Services. Reverse lookups of these addresses are never forwarded. */
   ranges: readonly string[];
-  /** Tells the servers of two clusters on one host apart; absent: there is no other. */
+  /** The id that distinguishes the servers of two clusters on one host; absent if there can be no other cluster. */
   clusterId?: string;
-  /** The node's own address among its Pods. There they ask while another cluster has that of kube-dns; absent: nowhere. */
+  /**
+   * The node's own address in the Pod network. Pods query it while another cluster holds the kube-dns address. If it is
+   * absent, there is no such fallback.
+   */
   nodeIp?: string;
 }
 
 export const DNS_PORT = 53;
-/** As the userspace proxy does it: 53 becomes 10053 where it needs privileges. */
+/** The offset added to a privileged port that cannot be opened: 53 becomes 10053, as in the userspace proxy. */
 const HIGH_PORT_OFFSET = 10_000;
-/** Another cluster keeps an address for this long after its last answer. */
+/** How long an address is left to another cluster after that cluster's last answer. */
 const LEFT_MS = 10 * 60_000;
 
 export interface DnsServers {
   /** The addresses of kube-dns at which this node answers. */
   ips(): string[];
   portAt(ip: string): number;
-  /** Returns true if this node answers at the address, or may. */
+  /** Returns true if this node answers at the address, or may do so. */
   isOwn(ip: string): boolean;
   /**
-   * Listens at these addresses and no others. Returns true if all servers are there, or cannot be. `isStopped` ends the work
-   * early.
+   * Listens on exactly these addresses. Returns true if every server is running or cannot ever be started. `isStopped`
+   * aborts the work early.
    */
   apply(wanted: readonly string[], isStopped: () => boolean): Promise<boolean>;
   close(): Promise<void>;
-  /** The reasons why names are not answered, in sentences for the node's condition. */
+  /** Returns the reasons why DNS queries are not answered, as sentences for the node's condition. */
   limits(): string[];
-  /** Returns true if a Pod that keeps the address of kube-dns for life will find this cluster's names there. */
+  /**
+   * Returns true if a Pod that is configured with the kube-dns address will be able to resolve this cluster's names
+   * there.
+   */
   isReachable(): boolean;
-  /** The node's own address, while Pods have to ask there. */
+  /** Returns the node's own address while Pods have to use it instead of kube-dns. */
   ownAddress(): string | undefined;
 }
 
@@ -50,7 +56,7 @@ interface ServerOptions {
   datagrams: Datagrams;
   clock: Clock;
   log: Log;
-  /** Make an address of a Service one of this host's. */
+  /** Assigns a Service's address to this host. */
   claimAddress: (ip: string) => Promise<void>;
   handle: Responder['handle'];
   config: DnsConfig;
@@ -60,15 +66,15 @@ export function createDnsServers(options: ServerOptions): DnsServers {
   const { clock, log, datagrams, config } = options;
   const servers = new Map<string, DatagramServer>();
   const failures = new Map<string, string>();
-  /** Addresses whose port 53 this node may not have, now or later. */
+  /** The addresses on which this node is not permitted to open port 53. */
   const moved = new Set<string>();
-  /** Addresses where another cluster answers, with names of its own, and when it last did. */
+  /** The addresses at which another cluster's DNS answers, each with the time of its last answer. */
   const foreign = new Map<string, number>();
   const own = createOwnServer(options);
 
   /**
-   * The node of that address may only be restarting, and its Pods use the address for life. Pods of this node use another one
-   * meanwhile.
+   * Leaves an address to the cluster that recently answered there. Its node may only be restarting, and its Pods keep
+   * that address for life. This node's Pods use another address meanwhile.
    */
   async function leaveToOther(ip: string): Promise<void> {
     const answeredMs = foreign.get(ip);
@@ -132,13 +138,13 @@ export function createDnsServers(options: ServerOptions): DnsServers {
       await Promise.all([own.close(), ...all.map((server) => server.close())]);
     },
     limits: () => [...failures.values()],
-    // At an address where another cluster answers a Pod would get the addresses of that cluster's Services.
+    // At an address where another cluster answers, a Pod would get the addresses of that cluster's Services.
     isReachable: () => moved.size === 0 && (foreign.size === 0 || own.isOpen()),
     ownAddress: () => (foreign.size > 0 && own.isOpen() ? config.nodeIp : undefined),
   };
 }
 
-/** The server at the node's own address. It stays open, since a Pod keeps its resolver for life. */
+/** Creates the server on the node's own address. It stays open, because a Pod never changes its resolver. */
 function createOwnServer(options: ServerOptions): {
   open(): Promise<void>;
   close(): Promise<void>;
@@ -157,7 +163,8 @@ function createOwnServer(options: ServerOptions): {
         trouble = undefined;
       } catch (error) {
         const message = messageOf(error);
-        // While kube-dns has its address, only Pods that were configured earlier need it.
+        // This is only a debug message: while kube-dns has its address, only Pods that were configured earlier need
+        // this server.
         if (message !== trouble)
           options.log.debug('names are not answered at the address of the node', { error: message });
         trouble = isFault(error) && error.retry === 'never' ? undefined : message;
@@ -183,7 +190,7 @@ async function listen(
   await refuseOthers(datagrams, where, config);
   const server = await datagrams.serve({ ...where, shared: true, handle });
   try {
-    // Two nodes may both have looked before either of them listened.
+    // Check again after binding, because two nodes may both have checked before either was listening.
     await refuseOthers(datagrams, where, config);
   } catch (error) {
     await server.close();
@@ -192,13 +199,15 @@ async function listen(
   return server;
 }
 
-/** An address that is not this host's may belong to a stranger, whom Pods must not ask. */
+/**
+ * Throws unless the address is this host's. Otherwise it may belong to an unrelated machine, which Pods must not query.
+ */
 async function requireOwn(datagrams: Datagrams, host: string): Promise<void> {
   try {
     const probe = await datagrams.serve({ host, port: 0, handle: () => undefined });
     await probe.close();
   } catch (error) {
-    // The port is taken by chance, so the address exists.
+    // The port happens to be in use, which shows that the address exists.
     if (!isFault(error, 'DATAGRAM_ADDRESS_IN_USE')) throw error;
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The objects that DNS names are made of: the Services, EndpointSlices, Namespaces and Pods of the node's cache, found by name and
- * by address.
+ * The objects from which DNS records are built: the Services, EndpointSlices, Namespaces and Pods in the node's cache,
+ * indexed by name and by address.
  */
 import { parseCidr } from '#src/api/cidr.ts';
 import type { NetworkPod } from '#src/api/network-pod.ts';
@@ -12,23 +12,23 @@ import type { Informer } from '#src/client/informer.ts';
 import type { IndexFunction } from '#src/client/object-copy.ts';
 
 export interface DnsView {
-  /** The domain of the cluster, without a dot at its end. */
+  /** The cluster domain, without a trailing dot. */
   readonly zone: string;
   readonly clusterId?: string | undefined;
-  /** The addresses of this server, which the zone names. */
+  /** The addresses of this server, which appear in the zone's records. */
   readonly serverIps: readonly string[];
-  /** Ranges whose names only this cluster knows. */
+  /** The address ranges whose reverse names only this cluster can resolve. */
   readonly ranges: readonly string[];
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
   slices(namespace: string, service: string): readonly EndpointSlice[];
-  /** The next three take addresses as `addressKey` writes them. */
+  /** This method and the next two take addresses in the form returned by `addressKey`. */
   servicesAt(ip: string): readonly Service[];
   slicesAt(ip: string): readonly EndpointSlice[];
   podsAt(ip: string): readonly NetworkPod[];
 }
 
-/** The canonical spelling of an address; undefined for a text that is none. */
+/** Returns the canonical form of an IP address; undefined if the text is not an address. */
 export function addressKey(ip: string): string | undefined {
   if (!ip.includes(':')) return parseCidr(`${ip}/32`) && ip;
   return parseCidr(`${ip}/128`)?.address.toString(16).padStart(32, '0');
@@ -44,14 +44,14 @@ export const serviceIndices: Record<string, IndexFunction<Service>> = {
 
 export const sliceIndices: Record<string, IndexFunction<EndpointSlice>> = {
   service: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`],
-  // Only those with a name of their own have a name by their address.
+  // Only endpoints with a hostname have a reverse name.
   address: ({ endpoints = [] }) =>
     keysOf((endpoints ?? []).filter(({ hostname }) => hostname).flatMap(({ addresses }) => addresses)),
 };
 
 export const podIndices: Record<string, IndexFunction<NetworkPod>> = {
-  // Pods on the network of a machine share its address, which does not tell them apart. A Pod that has ended has given its address
-  // back.
+  // Host-network Pods are not indexed, because they share their machine's address. Finished Pods are not indexed,
+  // because they have released theirs.
   address: ({ spec, status }) =>
     spec?.hostNetwork || hasEnded({ status })
       ? []

@@ -1,19 +1,21 @@
 /**
- * What annotations need to have an effect: the annotation that they belong to, and a value of the right form. A wrong one would otherwise
- * look like one that was never written. Pure.
+ * What each annotation needs in order to take effect: the annotation that it depends on, and a value of the right form.
+ * Without these checks, a wrong annotation would look like one that was never written. Pure.
  */
 import { tryRegexp } from '#src/base/re2.ts';
 import { addressesOf, boolOf, numberOf, plainOf, tokenOf } from './annotation-values.ts';
 
 export interface Rule {
-  /** The annotation has an effect only beside one of these. */
+  /** The annotation has an effect only together with one of these annotations. */
   beside?: readonly string[];
-  /** What a path goes without if `beside` is missing; given for annotations with which users protect a path. */
+  /** The protection that a path lacks if `beside` is missing. It is set for annotations that protect a path. */
   missing?: string;
   fits?: (value: string) => boolean;
-  /** The form of a right value, for the message. */
+  /** A description of a valid value, for the error message. */
   want?: string;
-  /** With a wrong value the path is closed, since the default would let more requests pass than its owner wants. */
+  /**
+   * If set, an invalid value closes the path, because the default would let more requests pass than its owner wants.
+   */
   isGuard?: true;
 }
 
@@ -64,7 +66,8 @@ export const RULES: Readonly<Record<string, Rule>> = {
     ...OTHER_LOGIN,
     fits: isListOf(/^[\w-]*$/),
     want: 'a list of header names with commas between them',
-    // Clients could send a header of the same name themselves: only those in the list are taken from them.
+    // Clients could send a header of the same name themselves, and only the headers in this list are stripped from
+    // their requests.
     isGuard: true,
   },
   'cors-allow-origin': {

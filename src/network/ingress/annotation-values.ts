@@ -6,7 +6,7 @@ import type { Handling } from './route.ts';
 const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1024, m: 1024 ** 2, g: 1024 ** 3 };
 const REDIRECTS = [301, 302, 303, 307, 308];
 
-/** Reads a yes or no in the spellings of Go, which ingress-nginx takes. */
+/** Parses a boolean in Go's spellings, which ingress-nginx accepts. */
 export function boolOf(value: string | undefined): boolean | undefined {
   if (/^(?:1|t|true)$/i.test(value ?? '')) return true;
   return /^(?:0|f|false)$/i.test(value ?? '') ? false : undefined;
@@ -14,7 +14,7 @@ export function boolOf(value: string | undefined): boolean | undefined {
 
 export const flagOf = (value: string | undefined): boolean => boolOf(value) === true;
 
-/** Returns the text if it may stand in a header. */
+/** Returns the text if it is a valid header value. */
 export const plainOf = (text: string | undefined): string | undefined =>
   /^[!-~][ -~]*$/.test(text ?? '') ? text : undefined;
 export const tokenOf = (text: string | undefined): string | undefined =>
@@ -23,9 +23,9 @@ export const tokenOf = (text: string | undefined): string | undefined =>
 export interface Asked {
   get: (name: string) => string | undefined;
   secret: (name: string) => Secret | undefined;
-  /** Reports the annotation; the path is served without it. */
+  /** Reports an invalid annotation. The path is served without it. */
   ignore: (name: string, why: string) => undefined;
-  /** Reports the annotation; the path refuses all requests. */
+  /** Reports an invalid annotation. The path rejects all requests. */
   close: (name: string, why: string) => undefined;
 }
 
@@ -60,8 +60,9 @@ export function redirectOf(location: string, status: number): Handling | undefin
 }
 
 /**
- * The password hashes that a login may have: `$2y$…` (bcrypt), `$apr1$…` and `$1$…` (MD5), `{SHA}…`, `{SSHA}…`, and `{PLAIN}…`. Each step of
- * a bcrypt cost doubles the time of a check, and all Ingresses of a node share its checks, so costs above 14 are refused.
+ * The supported password hashes: `$2y$…` (bcrypt), `$apr1$…` and `$1$…` (MD5), `{SHA}…`, `{SSHA}…`, and `{PLAIN}…`.
+ * Each increase of the bcrypt cost doubles the time of a check, and all Ingresses of a node share the time for checks,
+ * so costs above 14 are rejected.
  */
 const HASH =
   /^(?:\$2[aby]\$(?:0[4-9]|1[0-4])\$[./A-Za-z0-9]{53}|\$(?:apr)?1\$[^$]{0,8}\$[./A-Za-z0-9]{22}|\{SHA\}[+/A-Za-z0-9]{27}=|\{SSHA\}[+/A-Za-z0-9]{28,}={0,2}|\{PLAIN\}.+)$/;
@@ -72,7 +73,7 @@ export interface Users {
   refused: string[];
 }
 
-/** Returns undefined if the Secret names no user. */
+/** Parses the users of a basic-auth Secret. Returns undefined if it names no user. */
 export function usersOf({ data = {} }: Secret, isMap: boolean): Users | undefined {
   const text = (value: string): string => Buffer.from(value, 'base64').toString().trim();
   const pairs = isMap
@@ -80,7 +81,7 @@ export function usersOf({ data = {} }: Secret, isMap: boolean): Users | undefine
     : text(data['auth'] ?? '')
         .split(/\r?\n/)
         .filter((line) => line.trim() !== '' && !line.startsWith('#'))
-        // A comment may follow behind a second colon.
+        // A comment may follow after a second colon.
         .map((line) => line.split(':').map((part) => part.trim()));
   const named = pairs.flatMap(([user = '', hash = '']) => (user === '' ? [] : [{ user, hash }]));
   const [known = [], refused = []] = [true, false].map((is) => named.filter(({ hash }) => HASH.test(hash) === is));

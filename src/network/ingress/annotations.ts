@@ -1,7 +1,7 @@
 /**
- * Translates the annotations of ingress-nginx, which most existing manifests use, into the handling of a route.
- * If an annotation that protects a path cannot be applied, the path is closed: it is never served without its protection.
- * Read next: annotation-values.ts (what an annotation needs, how single values are read).
+ * Translates the annotations of ingress-nginx, which most existing manifests use, into the handling of a route. If an
+ * annotation that protects a path cannot be applied, the path is closed: it is never served without its protection.
+ * Read next: annotation-rules.ts (what an annotation needs), annotation-values.ts (how single values are read).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import { type Rule, RULES } from './annotation-rules.ts';
@@ -26,7 +26,10 @@ import { localRangeOf } from '#src/base/local-addresses.ts';
 export const PREFIX = 'nginx.ingress.kubernetes.io/';
 
 export interface Problem {
-  /** `UnsupportedAnnotation`: the annotation has no effect, and the rest of the Ingress works as written. */
+  /**
+   * The kind of problem. `UnsupportedAnnotation` means that the annotation has no effect and the rest of the Ingress
+   * works as written.
+   */
   reason:
     | 'NoBackend'
     | 'NoProtection'
@@ -52,13 +55,15 @@ export function secretsOf({ metadata, spec }: Ingress): string[] {
 
 /** Annotations that other files read, in addition to those in `RULES`. */
 const ELSEWHERE = /^(?:rewrite-target|backend-protocol|preserve-trailing-slash|default-backend)$/;
-/** Annotations that tune how nginx works inside; this proxy gives the same result without them. */
+/** Annotations that tune nginx's internals. This proxy gives the same result without them. */
 const NEEDLESS =
   /^(?:proxy-(?:buffering|buffers?-(?:size|number)|busy-buffers-size|max-temp-file-size|http-version|next-upstream.*)|client-body-buffer-size|connection-proxy-header|affinity-mode|auth-keepalive.*|http2-push-preload|load-balance|proxy-ssl-(?:protocols|ciphers|server-name)|websocket-services|service-upstream|session-cookie-change-on-failure)$/;
 /** The prefixes under which other controllers have their annotations. */
 const FOREIGN =
   /^(?:(?:(?:traefik|alb|appgw)\.)?ingress\.kubernetes\.io|haproxy\.org|haproxy-ingress\.github\.io|nginx\.(?:org|com)|konghq\.com|projectcontour\.io)\//;
-/** Unsupported annotations that protect a path: to ignore one would open the path to more clients than its owner wants. */
+/**
+ * Unsupported annotations that protect a path. Ignoring one would open the path to more clients than its owner wants.
+ */
 const PROTECTING =
   /^(?:auth-tls-.*|enable-(?:modsecurity|owasp.*|global-auth)|modsecurity-.*|auth-snippet|proxy-ssl-(?:verify.*|secret))$/;
 
@@ -163,7 +168,7 @@ export function handlingOf(
       });
     }
   }
-  // Some of them protect a path, such as a list of Traefik's middlewares.
+  // Report other controllers' annotations, because some of them protect a path, such as a list of Traefik middlewares.
   const foreign = Object.keys(given).filter((key) => FOREIGN.test(key));
   if (foreign.length > 0) {
     const message = `annotations of other controllers have no effect here: ${foreign.toSorted().join(', ')}`;
@@ -173,7 +178,9 @@ export function handlingOf(
   return { handling, problems, get };
 }
 
-/** Says that an annotation has no effect because the one that it belongs to is missing, as in ingress-nginx. */
+/**
+ * Reports an annotation that has no effect because the annotation that it depends on is missing, as in ingress-nginx.
+ */
 function loneliness(name: string, { beside = [], missing }: Rule, get: Asked['get']): Problem[] {
   if (beside.length === 0 || beside.some((other) => get(other) !== undefined)) return [];
   const message = `annotation ${PREFIX}${name} has no effect without ${beside.join(' or ')}`;
@@ -198,7 +205,7 @@ function ranges(field: 'allow' | 'deny') {
     const names = field === 'deny' ? ['denylist'] : ['allowlist', 'whitelist'];
     const name = `${names.find((one) => get(`${one}-source-range`) === value) ?? names[0]}-source-range`;
     if (all === undefined) return close(name, 'a list of addresses and ranges such as 10.0.0.0/8');
-    // An empty list limits nothing, and must not replace a list under the annotation's other name.
+    // An empty list restricts nothing, and must not replace a list given under the annotation's other name.
     if (all.length === 0) return undefined;
     const first = get('allowlist-source-range');
     if (name === 'whitelist-source-range' && first !== undefined && first !== '' && first !== value)
@@ -214,7 +221,7 @@ function basicLogin(type: string, { get, secret, close, ignore }: Asked): Handli
   if (found === undefined) return close('auth-secret', 'a Secret that exists in the namespace of the Ingress');
   const users = usersOf(found, get('auth-secret-type') === 'auth-map');
   if (users === undefined) return close('auth-secret', "a Secret with lines of htpasswd in its key 'auth'");
-  // The others must not suffer for one hash.
+  // One unsupported hash must not lock out the other users.
   if (users.refused.length > 0)
     ignore(
       'auth-secret',
@@ -268,7 +275,10 @@ function externalAuth(url: string, { get, close }: Asked): Handling | undefined 
   };
 }
 
-/** Without a list of origins a path allows every origin, but no credentials: otherwise any page could act for its reader. */
+/**
+ * Reads the CORS annotations. Without a list of origins, a path allows every origin but no credentials, because any
+ * page could otherwise act on behalf of its visitor.
+ */
 function corsOf({ get }: Asked): Cors {
   const origins = wordsOf(get('cors-allow-origin') ?? '*');
   const isAnybody = origins.includes('*');
@@ -309,7 +319,7 @@ function limits(_: string, { get, close }: Asked): Handling | undefined {
 const TRIES_USUAL = 3;
 const NEXT = /^(?:error|timeout|invalid_header|http_(?:403|404|429|500|502|503|504)|non_idempotent|off|updating)$/;
 
-/** When a request is sent to another Pod. */
+/** Reads `proxy-next-upstream`: the conditions under which a request is retried on another Pod. */
 export function nextUpstream(_: string, { get, ignore }: Asked): Handling | undefined {
   const words = (get('proxy-next-upstream') ?? 'error timeout').split(/\s+/).filter((word) => word !== '');
   const bad = words.find((word) => !NEXT.test(word));

@@ -1,4 +1,7 @@
-/** Where the cluster takes outside traffic: each node writes its ports on its Node object, and Ingresses show them in `status`. Pure. */
+/**
+ * Publishes where the cluster accepts outside traffic: each node writes its ports to its Node object, and Ingresses
+ * show them in `status`. Pure.
+ */
 import { forTraffic } from '#src/api/node-problems.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
@@ -13,7 +16,10 @@ import { createApplier } from '#src/network/applier.ts';
 export const PORTS_ANNOTATION = 'kontiki/ingress-ports';
 const USUAL = '80,443';
 
-/** Nodes on one machine may share an address and differ in their ports. */
+/**
+ * Returns the load balancer addresses for an Ingress's status. Nodes on one machine may share an address and differ in
+ * their ports.
+ */
 export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
   const found = new Map<string, IngressLoadBalancerIngress>();
   for (const { metadata, status } of forTraffic(
@@ -22,11 +28,11 @@ export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[
     const ports = metadata.annotations?.[PORTS_ANNOTATION];
     const ip = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
     if (ports === undefined || !/^\d+,\d+$/.test(ports) || ip === undefined) continue;
-    // The usual ports are left out: clients try them anyway.
+    // The default ports are omitted, because clients try them anyway.
     const announced =
       ports === USUAL ? {} : { ports: ports.split(',').map((port) => ({ port: Number(port), protocol: 'TCP' })) };
     const before = found.get(ip);
-    // If several nodes share an address, the usual ports, or else the lowest ones, are enough.
+    // If several nodes share an address, list only the default ports, or else the lowest ones.
     if (before === undefined || (before.ports?.[0]?.port ?? 0) > (announced.ports?.[0]?.port ?? 0))
       found.set(ip, { ip, ...announced });
   }
@@ -36,14 +42,17 @@ export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[
 const REPAIR_MS = 60_000;
 
 export interface Announcer {
-  /** `text` is the value of the annotation; undefined removes it. */
+  /** Sets the annotation to `text`; undefined removes it. */
   say(text: string | undefined): void;
   /** Call this when the Node has changed. */
   look(): void;
   stop(): void;
 }
 
-/** Writes on this node's own Node object at which ports its proxy takes traffic, and removes it when the proxy has stopped. */
+/**
+ * Creates an announcer that writes the ports of this node's proxy to its own Node object, and removes them when the
+ * proxy has stopped.
+ */
 export function createAnnouncer(options: {
   client: Client;
   clock: Clock;
@@ -51,12 +60,15 @@ export function createAnnouncer(options: {
   nodes: Informer<Node>;
   nodeName: string;
   annotation: string;
-  /** What is announced, for the log. */
+  /** A description of what is announced, for the log. */
   what: string;
 }): Announcer {
   const { client, clock, log, nodes, nodeName, annotation, what } = options;
   let said: string | undefined;
-  /** Until then the annotation of the node's previous process stays, whose proxy may still be serving. */
+  /**
+   * Until `say` is first called, the annotation of the node's previous process is left in place, because its proxy may
+   * still be serving.
+   */
   let hasSaid = false;
   const applier = createApplier({
     clock,

@@ -5,8 +5,8 @@ import type { Condition, Route } from './route.ts';
 export const isCanary = (get: Asked['get']): boolean => flagOf(get('canary'));
 
 /**
- * Divides the route of the main Ingress by header, then by cookie, then by weight. The routes are returned in the order in which
- * they are tried.
+ * Splits the route of the main Ingress by header, then by cookie, then by weight. The routes are returned in the order
+ * in which they are tried.
  */
 export function divide(main: Route, canary: Pick<Route, 'backends'>, get: Asked['get']): Route[] {
   const to = (one: Pick<Route, 'backends'>, condition: Condition): Route => ({
@@ -21,7 +21,7 @@ export function divide(main: Route, canary: Pick<Route, 'backends'>, get: Asked[
   const pattern = get('canary-by-header-pattern');
   if (header && value !== undefined) routes.push(to(canary, exact('header', header, value)));
   else if (header && pattern !== undefined)
-    // As in ingress-nginx the pattern may match anywhere, and its case counts.
+    // As in ingress-nginx, the pattern may match anywhere and is case-sensitive.
     routes.push(to(canary, { of: 'header', name: header, type: 'regex', value: `(?-i:.*(?:${pattern}))` }));
   else if (header)
     routes.push(to(canary, exact('header', header, 'always')), to(main, exact('header', header, 'never')));

@@ -1,6 +1,7 @@
 /**
- * Where clients reach the proxies, and the table that holds there: Ingresses and Gateways share the ports of the nodes, or a Gateway has an
- * address of its own. Pure, over objects as the API returns them. `kontiki net why` asks this.
+ * Determines the entry points at which clients reach the proxies, and the routing table that applies at each. Ingresses
+ * and Gateways share the nodes' ports, unless a Gateway has its own address. Pure, over objects as the API returns
+ * them. Used by `kontiki net why`.
  */
 import type { ConfigMap, Namespace, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -15,17 +16,17 @@ import { gatewayTableOf, type GatewayTable, type RouteState } from './gateway/ta
 import type { Services } from './pools.ts';
 import type { Table } from './route.ts';
 
-/** An address and port at which proxies take clients. */
+/** An address and port at which proxies accept clients. */
 export interface Way {
-  /** `192.0.2.1:443` */
+  /** The address and port, such as `192.0.2.1:443`. */
   at: string;
   /** The port that clients use. */
   port: number;
-  /** The port by which the table knows the listeners of this way. */
+  /** The port under which the routing table lists this entry point's listeners. */
   door: number;
   isSecure: boolean;
   isForIngresses: boolean;
-  /** The Gateway that has this address for itself: `Gateway default/web`. */
+  /** The Gateway that has this address to itself, such as `Gateway default/web`. */
   of?: string;
 }
 
@@ -51,7 +52,10 @@ export const servedGateways = ({ classes, gateways }: Pick<GatewayObjects, 'clas
     classes.some((one) => one.metadata.name === spec.gatewayClassName && one.spec.controllerName === CONTROLLER),
   );
 
-/** Here the ports of the nodes are always 80 and 443, whatever a node could open: `waysOf` translates them. */
+/**
+ * Builds the Gateways' routing table. It always assumes that the nodes' ports are 80 and 443, whatever a node could
+ * actually open; `waysOf` translates them.
+ */
 export function gatewayPart(objects: GatewayObjects, around: Surroundings): GatewayTable {
   return gatewayTableOf({
     ...objects,
@@ -70,7 +74,7 @@ export function gatewayPart(objects: GatewayObjects, around: Surroundings): Gate
 
 const HTTP = 80;
 const HTTPS = 443;
-/** A node that may not open a port below 1024 has one that is greater by this number. */
+/** The offset that a node adds to a port below 1024 that it is not permitted to open. */
 const MOVED_BY = 10_000;
 
 export function waysOf(made: GatewayTable | undefined, { nodes, services }: Surroundings): Way[] {
@@ -110,7 +114,7 @@ function wayTo(
   return { at, port, door, isSecure: protocol !== 'http', isForIngresses: false, ...(of === undefined ? {} : { of }) };
 }
 
-/** What is wrong with each route, by `KIND NAMESPACE/NAME`. */
+/** Lists the problems of each route, keyed by `KIND NAMESPACE/NAME`. */
 export const routeProblems = ({ routes }: GatewayTable): Record<string, string[]> =>
   Object.fromEntries(
     routes.map(({ route, unresolved, dropped }) => [
@@ -119,7 +123,7 @@ export const routeProblems = ({ routes }: GatewayTable): Record<string, string[]
     ]),
   );
 
-/** Says why routes that name a host are not served, or who serves them. */
+/** Explains why routes that name a host are not served, or which controller serves them. */
 export function leftOut(host: string, made: GatewayTable | undefined, objects: GatewayObjects): string[] {
   const all: AnyRoute[] = [...objects.httpRoutes, ...objects.grpcRoutes, ...objects.tlsRoutes];
   const concerned = all.filter(({ spec }) =>

@@ -1,6 +1,6 @@
 /**
- * Parses the heads of HTTP/1 messages once and strictly: a head that another program might read differently is refused (RFC 9112 §11.2).
- * `text` is the head in Latin-1, without the empty line at its end.
+ * Parses the heads (start line and header fields) of HTTP/1 messages once and strictly. A head that another program
+ * might read differently is rejected (RFC 9112 §11.2). `text` is the head in Latin-1, without its final empty line.
  */
 
 export interface Field {
@@ -32,7 +32,7 @@ export interface RequestHead {
   upgrade: string | undefined;
   isLast: boolean;
   expectsContinue: boolean;
-  /** Whether the client reads fields after a body (trailers), as gRPC needs them. */
+  /** True if the client accepts trailers, which gRPC needs. */
   takesTrailers: boolean;
 }
 
@@ -45,7 +45,7 @@ export interface ResponseHead {
   isLast: boolean;
 }
 
-/** The answer to a head that cannot be read. */
+/** The error response for a head that cannot be parsed. */
 export interface Refusal {
   status: number;
   why: string;
@@ -55,11 +55,11 @@ const FIELDS_MAX = 100;
 const LF = 10;
 const CR = 13;
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]{1,32}) ([!-"$-~\x80-\xff]+) HTTP\/1\.([01])$/;
-/** The form of a target that names no host. */
+/** Matches a request target in origin form, which names no host. */
 const PATH = /^\/[!-"$-~\x80-\xff]*$/;
 const VERSION = ' HTTP/1.1';
 const STATUS_LINE = /^HTTP\/1\.([01]) ([1-5]\d\d)(?: ([\t -~\x80-\xff]*))?$/;
-/** One match for all fields is much cheaper than one match for each. */
+/** Matches all header lines at once, which is much cheaper than one match per line. */
 const FIELDS = /^(?:\r\n[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*)*$/;
 const HOST = /^(?:([A-Za-z0-9_](?:[A-Za-z0-9_.-]*[A-Za-z0-9_])?)\.?|\[([0-9A-Fa-f:.]+)\])(?::\d{1,5})?$/;
 const LENGTH = /^\d{1,15}$/;
@@ -93,7 +93,7 @@ interface Framing {
   upgrade: string | undefined;
   expect: string | undefined;
   te: string;
-  /** Undefined for answers: there these names are like any others. */
+  /** The fields with underscores in their names; undefined for responses, where such names need no special handling. */
   underscored: Field[] | undefined;
 }
 
@@ -104,7 +104,10 @@ export const isAboutConnection = (key: string): boolean => OF_CONNECTION.has(key
 
 export const isRefusal = (head: object): head is Refusal => 'why' in head;
 
-/** Reads the heads of one connection. Clients repeat most fields, so lines equal to those of the last request are not parsed again. */
+/**
+ * Parses the request heads of one connection. Clients repeat most fields, so lines equal to those of the previous
+ * request are not parsed again.
+ */
 export class RequestReader {
   #last: RequestHead | undefined;
   /** All lines of the last head except the first. */
@@ -121,7 +124,7 @@ export class RequestReader {
         return { ...last, target };
     }
     const head = parseRequest(text);
-    // A head whose target names a host is not reused: that host would count for the next request, too.
+    // A head whose target names a host is not reused, because that host would then apply to the next request too.
     const isPlain = !isRefusal(head) && !head.isHttp10 && text.startsWith('/', head.method.length + 1);
     this.#last = isPlain ? head : undefined;
     this.#lines = isPlain ? text.slice(end) : '';
@@ -177,7 +180,7 @@ export function parseResponse(text: string, method: string): ResponseHead | Refu
   const length = responseLength(framing);
   if (typeof length === 'object') return length;
   const wants = tokens(framing.connection);
-  // An answer to HEAD states the length that the body of a GET would have.
+  // A response to HEAD states the length that the body of a GET would have.
   if (isBare && framing.length !== undefined && status !== 204 && status >= 200)
     fields.push({ name: 'Content-Length', key: 'content-length', value: framing.length });
   return {
@@ -258,7 +261,7 @@ function requestLength({ length, coding }: Framing, isHttp10: boolean): number |
   return LENGTH.test(length) ? Number(length) : refusal('Content-Length is no number');
 }
 
-/** In an answer, chunked coding overrides a stated length (RFC 9112 §6.3). */
+/** Returns the body length of a response. Chunked coding overrides a stated length (RFC 9112 §6.3). */
 function responseLength({ length, coding }: Framing): Length | Refusal {
   if (coding !== undefined)
     return coding.toLowerCase() === 'chunked' ? 'chunked' : refusal('the only Transfer-Encoding is chunked', 502);
@@ -300,9 +303,10 @@ export class HeadFields {
     this.list = list;
   }
 
-  /** Each field with CR LF at its end. */
+  /** The fields as text, each terminated by CR LF. */
   get text(): string {
-    // V8 keeps a string that grew piece by piece as a tree of its pieces, and would walk through it for each head that contains it.
+    // Use `join`, because V8 stores a concatenated string as a tree of pieces and would traverse it for every head that
+    // contains it.
     return (this.#text ??= this.list.map(({ name, value }) => `${name}: ${value}\r\n`).join(''));
   }
 }

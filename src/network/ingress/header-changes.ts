@@ -1,4 +1,4 @@
-/** Header changes that the routes of Gateways ask for. Pure. */
+/** Applies the header changes that Gateway routes specify. Pure. */
 import { type Field, isAboutConnection } from './head.ts';
 import type { HeaderChange } from './route.ts';
 
@@ -13,7 +13,10 @@ interface Prepared {
 const prepared = new WeakMap<HeaderChange, Prepared>();
 const NAME = /^[!#$%&'*+.^_`|~0-9A-Za-z-]+$/;
 
-/** Returns the fields after a change. They may include `Host`; a caller that keeps the host elsewhere must take it out. */
+/**
+ * Returns the fields after applying a change. They may include `Host`, which a caller that stores the host separately
+ * must remove.
+ */
 export function changedFields(fields: readonly Field[], change: HeaderChange | undefined): readonly Field[] {
   if (change === undefined) return fields;
   let ready = prepared.get(change);

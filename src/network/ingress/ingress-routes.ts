@@ -1,7 +1,8 @@
 /**
- * One Ingress → what it adds to the table: routes, the pools that they lead to, certificates. Pure.
- * Owns: the problems of an Ingress that its Events report, but for those with other Ingresses.
- * Read next: annotations.ts (what happens to requests), pools.ts (Services), sites.ts (which of several competing routes counts).
+ * Translates one Ingress into what it adds to the routing table: routes, their pools, and certificates. Pure.
+ * Owns: the problems of an Ingress that its Events report, except conflicts with other Ingresses.
+ * Read next: annotations.ts (what happens to requests), pools.ts (Services), sites.ts (which of several competing
+ * routes wins).
  */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '#src/api/objects/networking.ts';
@@ -18,40 +19,43 @@ import { closedBy } from './snippets.ts';
 /** The objects that Ingresses refer to. */
 export interface Referred extends Services {
   secret: (namespace: string, name: string) => Secret | undefined;
-  /** Why the newest certificate in a Secret cannot be used; `secret` then has the last one that could. */
+  /**
+   * Returns the reason why the newest certificate in a Secret cannot be used. `secret` then returns the last usable
+   * one.
+   */
   spoiled?: (namespace: string, name: string) => string | undefined;
   /** The value of `Strict-Transport-Security` for hosts with a certificate; '' or undefined sends none. */
   strictTransport?: string | undefined;
 }
 
-/** A route, and what decides about its precedence. */
+/** A route with the information that determines its precedence. */
 export interface Draft {
   route: Route;
   isDefault: boolean;
   canary: Asked['get'] | undefined;
-  /** The route counts only if no rule of any Ingress names its host. */
+  /** If set, the route applies only if no rule of any Ingress names its host. */
   isSpare?: true;
 }
 
 export interface Guard {
   handling: Handling;
-  /** Reported to the other Ingresses, after the host name. */
+  /** The message reported to the other Ingresses, following the host name. */
   message?: string;
 }
 
 export interface Made {
   drafts: Draft[];
-  /** By their ids. */
+  /** The backend pools, keyed by id. */
   pools: Map<string, FoundPool>;
   certificates: Certificate[];
   clientTrusts: ClientTrust[];
   problems: Problem[];
   /**
-   * What holds for the whole host in nginx, and so for the paths of other Ingresses of the namespace, too, unless they have their own. Without it these
-   * would be open to more clients than before.
+   * The protections that nginx applies to the whole host. They therefore also apply to the paths of other Ingresses in
+   * the namespace, unless those have their own. Otherwise those paths would be open to more clients than under nginx.
    */
   guard?: Guard;
-  /** It has to be recreated when Pods come or go, not only its pools. */
+  /** If set, the whole translation, and not only its pools, must be rebuilt when Pods change. */
   dependsOnPods?: true;
 }
 
@@ -70,7 +74,8 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
   const { spec = {} } = ingress;
   const secret = (wanted: string): Secret | undefined => {
     const [inside = '', outside] = wanted.split('/');
-    // A Secret in another namespace is not used: users who may write Ingresses here may have no right to read it.
+    // A Secret in another namespace is not used, because users who may write Ingresses here may not be permitted to
+    // read it.
     return outside === undefined || inside === namespace ? facts.secret(namespace, outside ?? inside) : undefined;
   };
   const read = handlingOf(ingress, secret);
@@ -100,7 +105,7 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
     made.dependsOnPods = true;
   }
   const errors = wordsOf(get('custom-http-errors')).map(Number).filter(Number.isInteger);
-  /** Where no Pod of a Service is ready, the default backend answers. */
+  /** If no Pod of a Service is ready, the default backend responds. */
   const orSpare = (backends: Route['backends']): Route['backends'] =>
     spare === undefined || backends.some(({ pool }) => isOpen(pools.get(pool)?.pool))
       ? backends
@@ -207,7 +212,10 @@ function spareOf(
   return undefined;
 }
 
-/** Sends clients of `www.shop.example` to `shop.example`, or the other way round if the Ingress has the name with `www.`. */
+/**
+ * Builds the redirect from `www.shop.example` to `shop.example`, or the reverse if the Ingress has the name with
+ * `www.`.
+ */
 function wwwRedirect(host: string, { metadata: { namespace = '', name = '' } }: Ingress): Draft[] {
   if (host === '' || host.startsWith('*.')) return [];
   const route: Route = {
@@ -240,7 +248,7 @@ function certify(ingress: Ingress, { certificates, problems }: Made, facts: Refe
     const names = (hosts.length > 0 ? hosts : (spec?.rules ?? []).map(({ host = '' }) => host)).map((one) =>
       one.toLowerCase(),
     );
-    // A host without a Secret is served with the certificate that is shown where there is no other one.
+    // A host without a Secret is served with the default certificate.
     if (secretName === undefined || secretName === '') return names;
     const { data } = facts.secret(namespace, secretName) ?? {};
     const certificatePem = text(data?.['tls.crt']);
@@ -262,8 +270,9 @@ function certify(ingress: Ingress, { certificates, problems }: Made, facts: Refe
 }
 
 /**
- * The Service that an `auth-url` names, such as `http://oauth2-proxy.login.svc.cluster.local:4180/oauth2/auth`.
- * Adds the pool of the Service to `pools`. A URL with another host is left as it is: the node's DNS finds it.
+ * Resolves the Service that an `auth-url` names, such as
+ * `http://oauth2-proxy.login.svc.cluster.local:4180/oauth2/auth`, and adds its pool to `pools`. A URL with another host
+ * is left unchanged and is resolved by the node's DNS.
  */
 function withService(
   external: ExternalAuth,

@@ -1,9 +1,11 @@
 /**
- * Traffic from outside to Services: Ingresses and Gateways → a table for the proxy of this node, which is a separate process. The proxy
- * runs only while there is a table. The leader's node also writes the status of Ingresses, and Events about their problems.
+ * Routes outside traffic to Services: turns Ingresses and Gateways into a routing table for this node's proxy, which is
+ * a separate process. The proxy runs only while there is a table. The leader's node also writes the status of
+ * Ingresses, and Events about their problems.
  * Owns: when a table is built, and where its results are reported.
  * Imports: std, ports, api, the node's cache and a Client. Never: sockets; only process/ has them, and runs separately.
- * Read next: object-cache.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts, process/proxy.ts.
+ * Read next: object-cache.ts (what is watched), table.ts (the pure part), gateway/gateway.ts, announce.ts, keeper.ts,
+ * process/proxy.ts.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
@@ -39,21 +41,26 @@ import { decode, isOrder, orderNameOf, ORDERS_NAMESPACE } from './acme/orders.ts
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { SELF_TEST_HOST } from './route.ts';
 
-/** The time between two checks, the same as for the rules of Services; nothing is sent when nothing has changed. */
+/** The resync interval, which is the same as for the Service rules. Nothing is sent if nothing has changed. */
 const REPAIR_MS = 60_000;
-/** The longest that the first table waits for the Gateways, while the proxy of the node's previous process serves them. */
+/**
+ * The longest time that the first table waits for the Gateways to be listed, while the proxy of the node's previous
+ * process keeps serving them.
+ */
 const GATEWAYS_MS_MAX = 10_000;
 const FALLBACK_DAYS = 3650;
-/** The key of the certificate that is shown where there is no other one; it sorts behind those of Ingresses. */
+/** The key of the self-signed fallback certificate. It sorts after the keys of Ingress certificates. */
 const SELF_SIGNED = '~';
 
 export interface Ingress {
   start(): void;
-  /** `isRestart`: the proxy serves on, until the node's next process has one. */
+  /**
+   * Stops the controller. With `isRestart`, the proxy keeps serving until the node's next process has started its own.
+   */
   stop(isRestart?: boolean): void;
   /** The metrics of the proxy, for /metrics. */
   metricsText(): string;
-  /** A request that the proxy of this node must answer; undefined: none is meant to listen. */
+  /** Returns a probe request that this node's proxy must answer; undefined if no proxy is supposed to be listening. */
   probeTarget(): ProbeTarget | undefined;
 }
 
@@ -65,12 +72,14 @@ export interface IngressOptions {
   random: Random;
   crypto: Crypto;
   companions: Companions;
-  /** Without it the cluster orders no certificates: users and other programs provide them. */
+  /**
+   * The dependencies for ordering certificates. Without them, users and other programs must provide all certificates.
+   */
   acme?: { port: Acme; http: Http; client: Client } | undefined;
   nodeName: string;
-  /** The address at which this node takes clients. */
+  /** The address at which this node accepts clients. */
   host: string;
-  /** Addresses for load balancers; each Gateway gets one. */
+  /** The address pool for load balancers. Each Gateway gets one address from it. */
   pool?: readonly string[];
   settings?: IngressSettings | undefined;
   /** Called when the proxy has opened its ports, or has been stopped. */
@@ -92,7 +101,10 @@ export function createIngress(options: IngressOptions): Ingress {
   const { services, slices, nodes, secrets, sites } = stock;
   let fallback: Certificate | undefined;
   let ports: string | undefined;
-  /** The ports of the node's previous process. The first table has the Gateways there, or the handover would close their ports. */
+  /**
+   * The ports of the node's previous process. The first table serves the Gateways on these ports, because the handover
+   * would otherwise close them.
+   */
   let formerPorts: string | undefined;
   let gatewaysWait: Timer | undefined;
   let leaveNodes: (() => void) | undefined;
@@ -163,7 +175,7 @@ export function createIngress(options: IngressOptions): Ingress {
     keeper.keep(await stock.advance());
     const hasGateways = await gateways.advance(ports ?? formerPorts);
     if (gatewaysWait !== undefined && !gateways.isKnown()) return;
-    // While the Gateways are not known yet, their certificate orders must stay.
+    // Until the Gateways have been listed, their certificate orders must not be dropped.
     if (gateways.isKnown())
       certificates?.want(() => wantedOf([...Array.from(sites.ingresses(), ingressAsker), ...gateways.askers()]));
     const isNeeded = sites.size > 0 || hasGateways;
@@ -213,7 +225,8 @@ export function createIngress(options: IngressOptions): Ingress {
     probeTarget() {
       if (ports === undefined) return undefined;
       const place = { host: options.host, port: Number(ports.split(',')[0]) };
-      // This node may be among the balancers that must begin with a PROXY header.
+      // Probe only the TCP connection, because this node may be one of the load balancers that must send a PROXY header
+      // first.
       if ((settings.proxyProtocolFrom ?? []).length > 0) return { type: 'tcp', ...place };
       return { type: 'http', ...place, scheme: 'http', path: '/', headers: [{ name: 'Host', value: SELF_TEST_HOST }] };
     },
@@ -236,7 +249,7 @@ async function selfSigned(crypto: Crypto): Promise<Certificate> {
 
 /** The time after which missing or wrong settings are read again. */
 const SETTINGS_MS = 10_000;
-/** Authorities limit the number of new orders; this limit keeps a loop from using them up. */
+/** Authorities limit the number of new orders. This limit keeps a retry loop from exhausting that quota. */
 const ORDERS_PER_HOUR_MAX = 90;
 const HOUR_MS = 3_600_000;
 const TROUBLE_MS = 60_000;
@@ -248,14 +261,14 @@ interface Asked {
 }
 
 interface Certificates {
-  /** Sets the certificates that are wanted from now on. Only the leader's node finds out which these are. */
+  /** Sets the function that finds the desired certificates. Only the leader's node calls it. */
   want(find: () => Asked): void;
   stop(): void;
 }
 
 /**
- * Automatic certificates: objects ask for them (wanted.ts), the cluster's administrator chooses the authority (settings.ts), and the
- * leader's node orders them and stores them in Secrets, which the proxies use like any others.
+ * Automatic certificates: objects request them (wanted.ts), the cluster's administrator chooses the authority
+ * (settings.ts), and the leader's node orders them and stores them in Secrets, which the proxies use like any others.
  * Owns: when each certificate is checked, how many are ordered, and that each problem is reported once.
  * Imports: std, ports, api, a Client. Never: acme-client, which is behind a port.
  */
@@ -275,7 +288,7 @@ function createCertificates(options: {
   const log = options.log.scope('acme');
   const recorder = createEventRecorder({ ...options, log, component: 'acme' });
   let find: (() => Asked) | undefined;
-  /** What the leader has found. */
+  /** The desired certificates, as last computed by the leader. */
   let asked: Asked | undefined;
   let term: number | undefined;
   let timer: Timer | undefined;
@@ -344,7 +357,7 @@ function createCertificates(options: {
     },
   });
 
-  // A deleted order or certificate is recreated at once, since that is what a person who deletes it wants.
+  // A deleted order or certificate is recreated immediately, because that is what a user who deletes it wants.
   const removal = secrets.onChange((type, { metadata }) => {
     if (type !== 'DELETED' || term === undefined) return;
     const gone = asked?.wanted.filter(
@@ -382,12 +395,12 @@ function createCertificates(options: {
   };
 }
 
-/** Handles one certificate. An error of the API, such as an exceeded quota, must not hold up the others. */
+/** Advances one certificate. An API error, such as an exceeded quota, must not block the other certificates. */
 async function tried(one: Wanted, ground: Ground): Promise<number> {
   try {
     return await advance(one, ground);
   } catch (error) {
-    // Someone else, such as the previous leader, has written first. The next try continues from what is stored.
+    // Another writer, such as the previous leader, wrote first. The next attempt continues from the stored state.
     if (isApiError(error, 'Conflict') || isApiError(error, 'AlreadyExists')) return TROUBLE_MS_MIN;
     const message = `Secret ${one.secretName} cannot be written: ${messageOf(error)}`;
     ground.recordEvent({ type: 'Warning', reason: 'CertificateFailed', message });
@@ -399,7 +412,9 @@ type RecordEvent = (about: Subject, note: EventNote, of?: string) => void;
 
 /** Reports each message once. `of` distinguishes the messages about several certificates of one object. */
 function createEventReporter(recorder: EventRecorder, log: Log): RecordEvent {
-  /** The text of the last Event, by object, reason and certificate. When one is evicted, its Event is repeated. */
+  /**
+   * The text of the last Event, keyed by object, reason and certificate. If an entry is evicted, its Event is repeated.
+   */
   const said = new BoundedCache<string, string>({ bytesMax: 8 * MIB });
   return (about, note, of = '') => {
     const key = `${about.metadata?.uid} ${note.reason} ${of}`;
@@ -433,7 +448,7 @@ function createAccounts(acme: Acme): (settings: Settings, vault: Vault) => Promi
   };
 }
 
-/** @throws ACME_REFUSED if the Secret does not have what the authority has given. */
+/** @throws ACME_REFUSED if the Secret lacks a valid external account `id` and `key`. */
 async function externalIn(name: string, vault: Vault): Promise<{ id: string; key: string }> {
   const { data } = (await vault.read(ORDERS_NAMESPACE, name)) ?? {};
   const [id = '', key = ''] = ['id', 'key'].map((field) => decode(data?.[field]).trim());
@@ -442,7 +457,7 @@ async function externalIn(name: string, vault: Vault): Promise<{ id: string; key
   throw new Fault('ACME_REFUSED', message, 'never');
 }
 
-/** Returns 0 if an order may be made now, otherwise the time until then. */
+/** Creates the rate limiter for orders. It returns 0 if an order may be placed now, or else the time until it may. */
 function createTurns(clock: Clock): () => number {
   let begun: number[] = [];
   return () => {

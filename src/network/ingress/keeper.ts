@@ -1,4 +1,4 @@
-/** The leader's node writes into the status of Ingresses where they are reached, and reports their problems as Events. */
+/** The leader's node writes the addresses of Ingresses into their status, and reports their problems as Events. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Ingress, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -17,17 +17,19 @@ const INGRESSES: ResourceRef = { group: 'networking.k8s.io', version: 'v1', reso
 const REPAIR_MS = 60_000;
 /** Events are kept for an hour. A lasting problem is reported again before that, so that overviews keep showing it. */
 const REMINDER_MS = 30 * 60_000;
-/** The reason of the Event about a certificate that could not be renewed; `CertificateIssued` ends it. */
+/** The Event reason for a certificate that could not be renewed. A `CertificateIssued` Event resolves it. */
 const FAILED: Problem['reason'] = 'CertificateFailed';
 
 export interface Keeper {
   start(): void;
   stop(): void;
-  /** Takes the Ingresses about which there may be something new, by their keys; null: it is gone. */
+  /**
+   * Takes the reports of the Ingresses that may have changed, by key. A null report means that the Ingress was deleted.
+   */
   keep(reports: ReadonlyMap<string, IngressReport | null>): void;
-  /** An Ingress has another status than before, and is the same otherwise. */
+  /** Call this when only the status of an Ingress has changed. */
   saw(ingress: Ingress): void;
-  /** Takes the certificate problems that the proxy of this node found, by Secret. */
+  /** Records the certificate problems that this node's proxy found, keyed by Secret. */
   noteCertificates(problems: Readonly<Record<string, string>>): void;
   /** Call this when Nodes may have changed. */
   look(): void;
@@ -44,13 +46,13 @@ export function createKeeper(options: {
   const { client, clock, log } = options;
   const recorder = createEventRecorder({ ...options, component: 'ingress' });
   const all = new Map<string, IngressReport>();
-  /** The keys of those to be checked. */
+  /** The keys of the Ingresses that are due to be checked. */
   const due = new Set<string>();
   let certificates: Readonly<Record<string, string>> = {};
   let term: number | undefined;
   let leave: (() => void) | undefined;
   let remindedMs = clock.monotonicMs();
-  /** The Events recorded for each Ingress, by its key: time and reason by message. */
+  /** The Events recorded for each Ingress: maps its key to the time and reason of each message. */
   const said = new Map<string, Map<string, { atMs: number; reason: string }>>();
   let addresses: IngressLoadBalancerIngress[] = [];
 
@@ -117,7 +119,7 @@ export function createKeeper(options: {
       }
       for (const key of due) {
         const one = all.get(key);
-        // What changes while the status is written makes it due again.
+        // A change during the status write makes the Ingress due again.
         due.delete(key);
         if (one === undefined) continue;
         speak(key, one);

@@ -1,8 +1,8 @@
-/** Which listener of a Gateway takes a request: the one with the most exact host among those of its port. Pure. */
+/** Finds the Gateway listener for a request: the listener with the most specific host among those on its port. Pure. */
 import type { Listener } from './route.ts';
 
 export interface Listeners {
-  /** `host` is in lower case, without a port; '' if the client names none. */
+  /** Finds the listener. `host` is in lower case and has no port; it is '' if the client names none. */
   find(port: number, protocol: Listener['protocol'], host: string): Listener | undefined;
 }
 
@@ -24,7 +24,7 @@ export function createListeners(listeners: readonly Listener[] = []): Listeners 
   };
 }
 
-/** The host patterns that cover a host, the most exact one first: `a.b.c`, `*.b.c`, `*.c`, ''. */
+/** Returns the host patterns that cover a host, most specific first: `a.b.c`, `*.b.c`, `*.c`, ''. */
 export function patternsFor(host: string): string[] {
   if (host === '') return [''];
   const patterns = [host];
@@ -33,7 +33,7 @@ export function patternsFor(host: string): string[] {
   return patterns;
 }
 
-/** Returns a number that is higher for a more exact host pattern. */
+/** Returns a number that is higher for a more specific host pattern. */
 export function exactnessOf(host: string): number {
   return host === '' || host.startsWith('*') ? host.length : Number.POSITIVE_INFINITY;
 }

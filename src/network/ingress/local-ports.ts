@@ -1,13 +1,16 @@
 /** The ports on 127.0.0.1 at which a local cluster serves its Ingresses. */
 
 /**
- * They follow from the API's port, so that clusters on one machine never share them: 6443 gives 8880 and 8881. Port 8080 is
- * often taken, and browsers refuse 10080.
+ * The offset of the Ingress ports from the API port, so that clusters on one machine never share them: 6443 gives 8880
+ * and 8881. Port 8080 is often in use, and browsers block 10080.
  */
 const HTTP_ABOVE_API = 2437;
 const PORT_MAX = 65_535;
 
-/** Undefined if the nodes share no API port, as on separate machines, or if that port is too high. */
+/**
+ * Returns the local Ingress ports; undefined if the nodes share no API port, as on separate machines, or if that port
+ * is too high.
+ */
 export function localIngressPorts(sharedApiPort: number): { http: number; https: number } | undefined {
   const http = sharedApiPort + HTTP_ABOVE_API;
   return sharedApiPort === 0 || http >= PORT_MAX ? undefined : { http, https: http + 1 };

@@ -1,6 +1,7 @@
 /**
- * Chooses the route for a request and the certificate for a client from a table. The proxy and `kontiki net why` both use it.
- * The routes of a table have an order already; this file finds them by listener, host and path, and takes changes one by one. Pure.
+ * Chooses the route for a request and the certificate for a client from a routing table. The proxy and `kontiki net
+ * why` both use it. The table's routes are already ordered; this file indexes them by listener, host and path, and
+ * applies changes incrementally. Pure.
  */
 import { createListeners, exactnessOf } from './listeners.ts';
 import { Ranked, sorted } from './parts.ts';
@@ -25,17 +26,20 @@ export interface Asked {
 export type Found = { route: Route } | { refused: string } | undefined;
 
 export interface Matcher {
-  /** `listener` is the id of a listener; without it the routes of Ingresses are searched. */
+  /**
+   * Finds the route for a request. `listener` is the id of a Gateway listener; without it, the routes of Ingresses are
+   * searched.
+   */
   find(asked: Asked, listener?: string): Found;
-  /** Puts a route in the place of the one that had its key, `before`. Routes are tried in the order of their keys. */
+  /** Replaces `before`, the route that had this key, with `now`. Routes are tried in the order of their keys. */
   put(key: string, now: Route | undefined, before: Route | undefined): void;
 }
 
 /** The routes of one host. */
 interface HostRoutes {
-  /** By the first segment of their paths. */
+  /** The routes, keyed by the first segment of their path. */
   bySegment: Map<string, Ranked<Route>>;
-  /** Those that fit any first segment. */
+  /** The routes that can match any first segment. */
   others: Ranked<Route>;
 }
 
@@ -65,7 +69,10 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
     return type === 'exact' ? found === value : fits(value, found);
   }
 
-  /** Goes through the routes for the first segment of the path, and through those for any, in the order that they have together. */
+  /**
+   * Finds the first matching route, merging the routes for the path's first segment with those for any segment in key
+   * order.
+   */
   function among(host: HostRoutes | undefined, asked: Asked, path: string): Route | undefined {
     if (host === undefined) return undefined;
     const own = host.bySegment.size === 0 ? NONE : (host.bySegment.get(segmentOf(path))?.list ?? NONE);
@@ -91,7 +98,7 @@ export function createMatcher({ routes }: Pick<Table, 'routes'>, compile: (patte
     let dot = scope.wildcards > 0 ? host.indexOf('.') : -1;
     while (found === undefined && dot >= 0) {
       found = among(scope.byHost.get(`*${host.slice(dot)}`), asked, path);
-      // The wildcard of an Ingress covers one label, that of a Gateway any number.
+      // The wildcard of an Ingress covers one label, and that of a Gateway any number of labels.
       dot = listener === INGRESSES ? -1 : host.indexOf('.', dot + 1);
     }
     return found ?? (host === '' ? undefined : among(scope.byHost.get(''), asked, path));
@@ -158,7 +165,7 @@ function valueFor(of: Condition['of'], name: string, asked: Asked): string | und
 
 const isGeneral = ({ path: { type, value } }: Route): boolean => type === 'regex' || value === '';
 
-/** `/shop/cart` → `shop`. */
+/** Returns the first segment of a path: `/shop/cart` gives `shop`. */
 function segmentOf(path: string): string {
   const end = path.indexOf('/', 1);
   return path.slice(1, end < 0 ? path.length : end);
@@ -172,7 +179,7 @@ export interface Client {
   isForIngresses: boolean;
   /** The server name in lower case; '' if the client names none. */
   name: string;
-  /** That of the listener; by default `https`. */
+  /** The protocol of the listener; `https` by default. */
   protocol?: 'https' | 'tls';
 }
 
@@ -187,16 +194,19 @@ type Placed = Pick<Certificate, 'secret' | 'names' | 'listener'>;
 export interface Shelves<T> {
   /** Returns undefined if there is no certificate for the client. */
   choose(client: Client): T | undefined;
-  /** Puts a certificate in the place of the one that had its key, `before`. Of several for a name the one with the least key is shown. */
+  /**
+   * Replaces `before`, the certificate that had this key, with `now`. If several certificates cover a name, the one
+   * with the lowest key is presented.
+   */
   put(key: string, now: T | undefined, before: T | undefined): void;
-  /** Takes the listeners that there are from now on. */
+  /** Sets the current listeners. */
   serve(listeners: readonly Listener[]): void;
 }
 
 /**
- * Chooses the certificate for a client by the port and by the server name.
- * `heldBy` returns the names in the certificate itself. They decide among the certificates of a listener; among those of Ingresses the
- * hosts in `names` decide, as users wrote them.
+ * Creates the index that chooses a client's certificate by port and server name. `heldBy` returns the names in the
+ * certificate itself, which decide among a listener's certificates. Among Ingress certificates, the hosts in `names`
+ * decide, as users wrote them.
  */
 export function createShelves<T extends Placed>(heldBy: (certificate: T) => readonly string[]): Shelves<T> {
   const shelves = new Map<string, Shelf<T>>();
@@ -258,7 +268,7 @@ export function createShelves<T extends Placed>(heldBy: (certificate: T) => read
   };
 }
 
-/** Chooses from a table that does not change. */
+/** Creates a certificate chooser for a table that does not change. */
 export function createCertificateChooser<T extends Placed>(
   certificates: readonly T[],
   listeners: readonly Listener[] | undefined,

@@ -3,8 +3,8 @@ import type { Change } from './parts.ts';
 import type { Table } from './route.ts';
 
 /**
- * The time that requests, event streams and WebSockets have to finish when the proxy ends, as in ingress-nginx. The ports are closed at
- * once, so that the next proxy can take new clients meanwhile.
+ * The time that requests, event streams and WebSockets get to finish when the proxy shuts down, as in ingress-nginx.
+ * The ports are closed immediately, so that the next proxy can accept new clients meanwhile.
  */
 export const END_MS_MAX = 240_000;
 
@@ -14,50 +14,59 @@ export interface ProxySettings {
   proxyProtocolFrom?: readonly string[];
   /** The address ranges of balancers and CDNs whose fields `X-Forwarded-*` are trusted. */
   forwardedFrom?: readonly string[];
-  /** The number of processes, with one thread each, that take clients at the same ports. */
+  /** The number of single-threaded processes that accept clients on the same ports. */
   workers?: number;
-  /** In a local cluster: the ports on 127.0.0.1 that its nodes share, and that lead to their ports for Ingresses. */
+  /** For a local cluster: the ports on 127.0.0.1 that its nodes share, which forward to their Ingress ports. */
   localhost?: { http: number; https: number } | undefined;
 }
 
 /** The settings of a node for traffic from outside. */
 export interface IngressSettings extends ProxySettings {
-  /** `NAMESPACE/NAME` of the Secret whose certificate is shown where no other one fits. */
+  /** The `NAMESPACE/NAME` of the Secret whose certificate is presented when no other matches. */
   defaultCertificate?: string;
   /** The value of `Strict-Transport-Security` for hosts with a certificate; '' sends none. */
   strictTransport?: string;
 }
 
-/** As ingress-nginx sends it. */
+/** The default `Strict-Transport-Security` value, as ingress-nginx sends it. */
 export const STRICT_TRANSPORT_DEFAULT = 'max-age=31536000; includeSubDomains';
 
 export type ToProxy =
-  /** The proxy is to listen at this address. This message comes first. */
+  /** Tells the proxy to listen at this address. This message comes first. */
   | ({
       type: 'listen';
       host: string;
       logFile?: string;
-      /** The table follows, and the ports open when it is there: until then all sites would answer 404. */
+      /**
+       * If true, a table follows and the ports open only once it has arrived, because until then all sites would
+       * respond with 404.
+       */
       isTableNext?: boolean;
-      /** Where it takes the ports of the proxy before it, and offers its own. Absent: it ends with its node. */
+      /**
+       * The socket path at which the proxy takes over the previous proxy's ports and offers its own. If it is absent,
+       * the proxy exits with its node.
+       */
       handoverPath?: string;
     } & ProxySettings)
-  /** What differs from the table so far, which is empty at first. It is answered by `used`; requests that are under way finish as they began. */
+  /**
+   * A change to the current table, which is empty at first. The proxy responds with `used`. Requests in flight finish
+   * under the old table.
+   */
   | { type: 'change'; change: Change }
-  /** A whole table in the place of the one so far. */
+  /** A complete table that replaces the current one. */
   | { type: 'table'; table: Table }
-  /** The proxy is to take no new clients, and to end when all requests are answered. */
+  /** Tells the proxy to accept no new clients and to exit when all requests have been answered. */
   | { type: 'end' };
 
 export type FromProxy =
   /** The ports at which Ingresses are served. */
   | { type: 'listening'; http: number; https: number }
-  /** All workers have the table that was sent last. */
+  /** All workers have applied the table that was sent last. */
   | { type: 'used' }
   /** The reason for each listener port that is not open, by port. The proxy keeps trying, and sends this message at each change. */
   | { type: 'listeners'; problems: Record<string, string> }
   | { type: 'log'; level: 'info' | 'warn' | 'error'; message: string }
-  /** The problem of each certificate that has one, by Secret; for the last table. */
+  /** The problems of the last table's certificates, keyed by Secret. */
   | { type: 'certificates'; problems: Record<string, string> }
   /** Metrics in Prometheus' text format, sent every few seconds while there is traffic. */
   | { type: 'metrics'; text: string };

@@ -1,4 +1,7 @@
-/** The node's copies of the objects that Ingresses are made of. Secrets are read one by one, since a node needs few of them. */
+/**
+ * The node's cache of the objects from which Ingress routes are built. Secrets are read one by one, because a node
+ * needs only a few of them.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
@@ -41,9 +44,9 @@ export interface IngressStock {
   readonly slices: Informer<EndpointSlice>;
   readonly nodes: Informer<Node>;
   readonly secrets: Informer<MetadataOnly>;
-  /** The Ingresses of this controller, and what they have become. */
+  /** This controller's Ingresses and their translations into the table. */
   readonly sites: Sites;
-  /** Resolves when all objects are known. */
+  /** Starts the informers. Resolves when all objects have been listed. */
   start(): Promise<void>;
   stop(): void;
   /**
@@ -51,13 +54,16 @@ export interface IngressStock {
    * orders. Returns the Ingresses whose Events may have changed.
    */
   advance(): Promise<Map<string, IngressReport | null>>;
-  /** `tableChanged` is called when there is something to advance, `statusChanged` when only the status of an Ingress is another. */
+  /**
+   * Registers callbacks. `tableChanged` is called when `advance` has work to do, and `statusChanged` when only the
+   * status of an Ingress has changed.
+   */
   follow(on: { tableChanged: () => void; statusChanged: (ingress: Ingress) => void }): void;
 }
 
-/** The default certificate goes before the one that a proxy shows where there is none at all, whose key is `~`. */
+/** The key of the default certificate. It sorts just before that of the self-signed fallback certificate, `~`. */
 const DEFAULT_KEY = '}';
-/** The number of Ingresses after which other work may run: some milliseconds. */
+/** The number of Ingresses that are processed before yielding to other work, which takes a few milliseconds. */
 const INGRESSES_PER_SLICE = 100;
 
 export function createIngressStock(options: {
@@ -66,10 +72,10 @@ export function createIngressStock(options: {
   clock: Clock;
   crypto: Crypto;
   log: Log;
-  /** `NAMESPACE/NAME` of the Secret whose certificate is shown where no other one fits. */
+  /** The `NAMESPACE/NAME` of the Secret whose certificate is presented when no other matches. */
   defaultCertificate: string | undefined;
   strictTransport: string;
-  /** Takes the parts of the table that change. */
+  /** Receives the parts of the table that change. */
   put: Put;
 }): IngressStock {
   const { cache, client, clock, put, defaultCertificate, strictTransport } = options;
@@ -94,11 +100,14 @@ export function createIngressStock(options: {
     },
     put,
   );
-  /** What has changed since the table was last brought up to date, by NAMESPACE/NAME. */
+  /** The objects that have changed since the table was last updated, by NAMESPACE/NAME. */
   const due = { ingresses: new Set<string>(), slices: new Set<string>(), orders: new Set<string>() };
-  /** Ingresses with a Secret that could not be decrypted: it is asked for again the next time. */
+  /** The Ingresses with a Secret that could not be decrypted, which is read again next time. */
   const unread = new Set<string>();
-  /** The Ingresses that no controller serves, and null for those of other controllers, until they are returned. */
+  /**
+   * Reports for the Ingresses that no controller serves, and null for those of other controllers, until `advance`
+   * returns them.
+   */
   const strays = new Map<string, IngressReport | null>();
   /** The number of challenges that each open order has in the table. */
   const challenges = new Map<string, number>();
@@ -110,7 +119,7 @@ export function createIngressStock(options: {
     const pauses = new Slices(clock, INGRESSES_PER_SLICE);
     const known = classes.list();
     for (const key of due.ingresses) {
-      // What changes from now on makes it due again.
+      // A change from now on makes the Ingress due again.
       due.ingresses.delete(key);
       const [namespace, name = ''] = key.split('/');
       const one = ingresses.get(namespace, name);
@@ -133,7 +142,7 @@ export function createIngressStock(options: {
     }
   }
 
-  /** The answers to the challenges go before all Ingresses. */
+  /** Updates the routes for challenge responses, which take precedence over all Ingresses. */
   async function advanceOrders(): Promise<void> {
     for (const key of [...due.orders]) {
       due.orders.delete(key);
@@ -150,7 +159,10 @@ export function createIngressStock(options: {
     }
   }
 
-  /** Its problem is reported by the proxy and in the log, since no Ingress names this Secret. */
+  /**
+   * Updates the default certificate. Its problems are reported by the proxy and in the log, because no Ingress names
+   * this Secret.
+   */
   async function advanceDefault(): Promise<void> {
     if (defaultCertificate === undefined || !readSecrets.isDue(defaultCertificate)) return;
     await readSecrets.load([defaultCertificate]);
@@ -236,11 +248,17 @@ const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${me
 const saysOf = ({ metadata, spec }: Ingress): unknown => [spec, metadata.annotations];
 const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-/** A Secret whose new certificate cannot be used keeps the one before, as in ingress-nginx: a failed renewal must not take a site down. Pure. */
+/**
+ * The message for a Secret whose new certificate is unusable. The previous certificate stays in use, as in
+ * ingress-nginx, so that a failed renewal does not take a site down.
+ */
 export const STILL = 'clients are still shown the certificate before it';
 const PAIR = ['tls.crt', 'tls.key'] as const;
 
-/** Chooses between a Secret as it is now and as it was. Only what has changed is checked, since that takes long for thousands. */
+/**
+ * Chooses between the current and the previous version of a Secret. Only changed certificates are checked, because
+ * checking thousands is slow. Pure.
+ */
 export const lastGood =
   (crypto: Pick<Crypto, 'holdsKey'>) =>
   (now: Secret, before: Secret | undefined): Kept<Secret> => {

@@ -1,6 +1,7 @@
 /**
- * The proxies' table as keyed parts. An update has only the parts that differ, so its cost is proportional to the change,
- * however large the table is. If several routes or certificates match, the one whose key sorts first wins. Pure.
+ * The proxies' routing table as keyed parts. An update contains only the parts that differ, so its cost is proportional
+ * to the change, however large the table is. If several routes or certificates match, the one whose key sorts first
+ * wins. Pure.
  * Read next: route.ts (the parts).
  */
 import type { Certificate, ClientTrust, Listener, Pool, Route, Table } from './route.ts';
@@ -16,10 +17,10 @@ export interface Parts {
 export type Kind = keyof Parts;
 export const KINDS: readonly Kind[] = ['routes', 'pools', 'certificates', 'listeners', 'clientTrusts'];
 
-/** The parts that differ from the table before; null: the part is gone. */
+/** The parts that differ from the previous table; null means that a part was removed. */
 export type Change = { [K in Kind]?: Record<string, Parts[K] | null> };
 
-/** All parts, by their keys. */
+/** All parts of a table, by kind and key. */
 export type Held = { readonly [K in Kind]: Map<string, Parts[K]> };
 
 export const nothingHeld = (): Held => ({
@@ -36,7 +37,7 @@ export interface Exchange<T> {
   before: T | undefined;
 }
 
-/** Takes over what has changed of one kind. */
+/** Applies the changes of one kind of part, and returns each with its previous value. */
 export function exchange<T>(held: Map<string, T>, change: Readonly<Record<string, T | null>> = {}): Exchange<T>[] {
   return Object.entries(change).map(([key, part]) => {
     const before = held.get(key);
@@ -46,7 +47,7 @@ export function exchange<T>(held: Map<string, T>, change: Readonly<Record<string
   });
 }
 
-/** Everything that is held, for a proxy that has nothing yet. */
+/** Returns all parts as one change, for a proxy that has no table yet. */
 export const wholeChange = (held: Held): Change => ({
   routes: Object.fromEntries(held.routes),
   pools: Object.fromEntries(held.pools),
@@ -55,10 +56,10 @@ export const wholeChange = (held: Held): Change => ({
   clientTrusts: Object.fromEntries(held.clientTrusts),
 });
 
-/** Text that sorts as the number does. */
+/** Pads a number with zeros, so that the text sorts like the number. */
 export const sorted = (value: number, digits = 5): string => String(value).padStart(digits, '0');
 
-/** The change that puts a whole table in the place of what is held. */
+/** Returns the change that replaces the current parts with a complete table. */
 export function changeTo(table: Table, held: Held): Change {
   const { routes, pools, certificates, listeners = [], clientTrusts = [] } = table;
   const listed = <T>(parts: readonly T[]): [string, T][] => parts.map((part, i) => [sorted(i, 7), part]);
@@ -85,7 +86,7 @@ export const tableIn = ({ routes, pools, certificates, listeners, clientTrusts }
   clientTrusts: inOrder(clientTrusts),
 });
 
-/** Parts in the order of their keys. */
+/** A list of parts, sorted by key. */
 export class Ranked<T> {
   readonly list: { readonly key: string; readonly part: T }[] = [];
 
@@ -99,9 +100,9 @@ export class Ranked<T> {
     if (this.list[at]?.key === key) this.list.splice(at, 1);
   }
 
-  /** The index of the first part whose key is not less. */
+  /** Returns the index of the first part whose key is not less than `key`. */
   #placeOf(key: string): number {
-    // Whole tables come in order.
+    // Fast path: the parts of a complete table arrive in order.
     if ((this.list.at(-1)?.key ?? '') < key) return this.list.length;
     let from = 0;
     let to = this.list.length;

@@ -1,10 +1,11 @@
 /**
- * Normalizes paths for the comparison with rules. A rule must hold for every spelling of a path, so each path is read in every way in which
- * the programs behind the proxy may read it. A path with a broken escape, a forbidden character or a `.` or `..` segment is refused.
+ * Normalizes request paths for comparison with rules. A rule must hold for every spelling of a path, so each path is
+ * interpreted in every way in which the programs behind the proxy might interpret it. A path with an invalid escape, a
+ * forbidden character or a `.` or `..` segment is rejected.
  */
 import type { PathChange } from './route.ts';
 
-/** All ways in which a path may be read: they differ in encoded slashes, and in parameters after `;`. */
+/** All interpretations of a path. They differ in how they treat encoded slashes and parameters after `;`. */
 type Readings = readonly string[];
 
 const ESCAPE = /%([0-9a-fA-F]{2})?/g;
@@ -12,9 +13,12 @@ const ESCAPE = /%([0-9a-fA-F]{2})?/g;
 const FORBIDDEN = /[^ -[\]-~\x80-\xff]/;
 const PLAIN = /^(?:\/[A-Za-z0-9_~!$&'()*+,=:@-][A-Za-z0-9_~!$&'()*+,=:@.-]*)*\/?$/;
 
-/** Returns undefined if the path is refused. All readings must lead to the same route. */
+/**
+ * Returns all interpretations of a path, or undefined if it is rejected. All interpretations must lead to the same
+ * route.
+ */
 export function readPath(path: string): Readings | undefined {
-  // Nearly all paths are plain, and have one reading.
+  // Nearly all paths are plain and have a single interpretation.
   if (PLAIN.test(path)) return [path];
   if (!path.startsWith('/')) return undefined;
   let isBroken = false;
@@ -39,30 +43,32 @@ const isDots = (segment: string): boolean => /^\.\.?(?:;.*)?$/.test(segment);
 /** The path of a rule in the form in which it is compared with the paths of requests. */
 export const pathOfRule = (path: string): string => readPath(latin1Of(path))?.[0] ?? path;
 
-/** Turns each byte of UTF-8 into one character, as the proxy reads heads. */
+/** Turns each UTF-8 byte into one character, which is how the proxy reads request heads. */
 const latin1Of = (text: string): string => Buffer.from(text).toString('latin1');
 
-/** Encodes a decoded path for a request, where it may hold no space or line break. */
+/** Percent-encodes a decoded path for a request line, which may contain no space or line break. */
 export const encodedPath = (text: string): string =>
   text.replaceAll(
     /[^\w.~!$&'()*+,;=:@/-]/g,
     (letter) => `%${letter.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,
   );
 
-/** Encodes a path that a user of the API wrote: its escapes stay, and characters that are not valid in a path are encoded. */
+/**
+ * Encodes a path that an API user wrote. Its escapes are kept, and characters that are not valid in a path are encoded.
+ */
 export const writtenPath = (text: string): string =>
   latin1Of(text)
     .split(/(%[0-9A-Fa-f]{2})/)
     .map((part, i) => (i % 2 === 1 ? part : encodedPath(part)))
     .join('');
 
-/** The path of a request after a URLRewrite or RequestRedirect of Gateway API. */
+/** Returns the path of a request after a Gateway API URLRewrite or RequestRedirect. */
 export function changedPath(path: string, change: PathChange): string {
   const value = writtenPath(change.value);
   if (change.type === 'full') return value.startsWith('/') ? value : `/${value}`;
   const from = change.from.replace(/\/+$/, '');
   const rest = restBehind(path, from) ?? restBehind(readPath(path)?.[0] ?? '', pathOfRule(from), encodedPath);
-  // The route matched by this prefix, so this path spells the prefix in another way and cannot be cut.
+  // The route matched this prefix, so the path must spell it differently and cannot be split.
   if (rest === undefined) return path;
   const made = value.replace(/\/+$/, '') + rest;
   return made.startsWith('/') ? made : `/${made}`;

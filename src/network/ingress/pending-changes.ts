@@ -1,6 +1,7 @@
 /**
- * The parts of the table that a node has built, and those not yet sent to its proxy. They accumulate while the proxy is busy,
- * and only the newest version of each is sent. Ingresses and Gateways have a layer each, since both may need the same pool.
+ * The parts of the routing table that a node has built, and those not yet sent to its proxy. Changes accumulate while
+ * the proxy is busy, and only the newest version of each part is sent. Ingresses and Gateways each have their own
+ * layer, because both may need the same pool.
  */
 import { type Change, type Held, type Kind, KINDS, nothingHeld, type Parts } from './parts.ts';
 
@@ -16,7 +17,7 @@ export class Ledger {
     clientTrusts: new Set(),
   };
 
-  /** Puts a part in the place of the one that had its key; undefined if there is none any more. */
+  /** Sets the part with this key; undefined removes it. */
   put<K extends Kind>(layer: Layer, kind: K, key: string, part: Parts[K] | undefined): void {
     const parts: Map<string, Parts[K]> = this.#layers[layer][kind];
     const before = parts.get(key);
@@ -26,7 +27,7 @@ export class Ledger {
     this.#news[kind].add(key);
   }
 
-  /** Puts all parts of a layer in the place of those before. */
+  /** Replaces all parts of a layer. */
   replace(layer: Layer, next: Held): void {
     const replaceKind = <K extends Kind>(kind: K): void => {
       const parts: Map<string, Parts[K]> = next[kind];
@@ -36,7 +37,7 @@ export class Ledger {
     for (const kind of KINDS) replaceKind(kind);
   }
 
-  /** Returns what has changed since the last call, or everything; undefined if that is nothing. */
+  /** Returns the changes since the last call, or all parts if `isWhole` is true; undefined if there are none. */
   take(isWhole: boolean): Change | undefined {
     const change: Record<string, object> = {};
     for (const kind of KINDS) {

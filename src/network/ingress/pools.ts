@@ -1,4 +1,4 @@
-/** Services → the Pods that a route may lead to. */
+/** Turns Services into pools of the Pods to which a route may forward. */
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import type { IngressBackend } from '#src/api/objects/networking.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
@@ -9,7 +9,7 @@ export interface Services {
   slices: (namespace: string, name: string) => readonly EndpointSlice[];
 }
 
-/** The protocol of a port by its `appProtocol`. */
+/** The protocol of a port, keyed by its `appProtocol`. */
 const PROTOCOLS: Readonly<Record<string, Pool['protocol']>> = {
   https: 'https',
   'kubernetes.io/wss': 'https',
@@ -25,29 +25,31 @@ export const protocolOf = ({ appProtocol = '' }: ServicePort): Pool['protocol'] 
 export interface FoundPool {
   id: string;
   pool: Pool;
-  /** The Service, whose Pods come and go. */
+  /** The namespace of the pool's Service, which is needed to refresh the pool when its Pods change. */
   namespace: string;
   service: string;
-  /** Undefined for a Service that leads out of the cluster. */
+  /** The Service port; undefined for a Service that points outside the cluster. */
   port: ServicePort | undefined;
 }
 
-/** The same pool with the Pods that the Service has now. */
+/** Returns the same pool with the Service's current Pods. */
 export const refreshed = ({ pool, namespace, service, port }: FoundPool, { slices }: Services): Pool => ({
   ...pool,
   endpoints: port === undefined ? [] : endpointsOf(slices(namespace, service), port),
 });
 
-/** `web.shop.svc.cluster.local` */
+/** Matches a Service's DNS name, such as `web.shop.svc.cluster.local`. */
 const SERVICE = /^([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.(.+?))?\.?$/;
 
-/** The Service that a name of the cluster's DNS stands for; undefined for other names. */
+/** Returns the Service that a cluster DNS name refers to; undefined for other names. */
 export function serviceNamed(host: string): { name: string; namespace: string } | undefined {
   const [, name = '', namespace = '', domain = CLUSTER_DOMAIN] = SERVICE.exec(host) ?? [];
   return name === '' || domain !== CLUSTER_DOMAIN ? undefined : { name, namespace };
 }
 
-/** `problem` says why the backend cannot be reached; an Event shows this text. */
+/**
+ * Resolves an Ingress backend to its pool. `problem` says why the backend cannot be reached, and is shown in an Event.
+ */
 export function poolOf(
   backend: IngressBackend,
   {
@@ -57,7 +59,7 @@ export function poolOf(
   }: {
     namespace: string;
     services: Services;
-    /** The protocol that the Ingress asks for; by default that of the port. */
+    /** The protocol that the Ingress specifies; by default, the port's protocol. */
     protocol?: Pool['protocol'] | undefined;
   },
 ): FoundPool | { problem: string } {
@@ -93,7 +95,10 @@ export function poolOf(
   };
 }
 
-/** The name may be that of another Service: so users lead an Ingress to another namespace. */
+/**
+ * Returns the pool of an ExternalName Service. The name may be that of another Service, which is how users point an
+ * Ingress to another namespace.
+ */
 export function externalPool(
   { namespace, name, host, port }: { namespace: string; name: string; host: string; port: number },
   services: Services,

@@ -1,13 +1,13 @@
 /**
- * Which route takes a request, by the port at which it comes in: there may be rules of Ingresses, listeners of Gateways, or both. The
- * proxy and `kontiki net why` both use it. Pure.
+ * Chooses the route for a request by the port on which it arrives. A port may serve Ingress rules, Gateway listeners,
+ * or both. The proxy and `kontiki net why` both use it. Pure.
  * Read next: match.ts (routes by host and path).
  */
 import { createListeners, exactnessOf } from './listeners.ts';
 import { type Asked, createMatcher, type Found, type Matcher, type Pattern } from './match.ts';
 import { CHALLENGE_PATH, type Listener, type Route, type Table } from './route.ts';
 
-/** How a connection came in. */
+/** The port and TLS details with which a connection arrived. */
 export interface Entrance {
   /** The port at which the proxy listens. */
   door: number;
@@ -25,24 +25,28 @@ export interface Place {
 }
 
 export interface Places {
-  /** `isForIngresses` tells whether the port serves Ingresses, `isHttp2` whether the request came over HTTP/2. */
+  /**
+   * Finds the route for a request. `isForIngresses` is true if the port serves Ingresses, and `isHttp2` if the request
+   * came over HTTP/2.
+   */
   find(asked: Asked, entrance: Entrance, isForIngresses: boolean, isHttp2?: boolean): Place;
   /**
-   * Finds the route for a client that has TLS already, though it came in without: a balancer in front has opened it. The Gateway has listeners
-   * for HTTPS, and those for HTTP often have nothing but a redirect to them.
+   * Finds the route for a request whose TLS was terminated by a load balancer in front of the proxy. The Gateway's
+   * HTTPS listeners are searched, because its HTTP listeners often only redirect to them.
    */
   findBehindTls(asked: Asked, listener: Listener): Place | undefined;
   /**
-   * Returns undefined if the proxy itself is to open a TLS connection. Without a route the connection is closed. There is no listener if none
-   * has the name, and nothing opens TLS at this port.
+   * Finds the listener and route for a connection that is forwarded without parsing HTTP. Returns undefined if the
+   * proxy should terminate TLS and serve HTTP itself. Without a route, the connection is closed. `listener` is absent
+   * if none has the name and nothing terminates TLS on this port.
    */
   findClosed(
     entrance: Pick<Entrance, 'door' | 'serverName'>,
     isForIngresses: boolean,
   ): { listener?: Listener; route?: Route } | undefined;
-  /** As `put` of the matcher. */
+  /** Replaces a route, like the matcher's `put`. */
   put: Matcher['put'];
-  /** Takes the listeners that there are from now on. */
+  /** Sets the current listeners. */
   serve(listeners: readonly Listener[]): void;
 }
 
@@ -54,13 +58,16 @@ export function createPlaces(
   let all: readonly Listener[] = table.listeners ?? [];
   let listeners = createListeners(all);
 
-  /** A certificate authority uses the address that the host name resolves to, which may be that of a Gateway. */
+  /**
+   * Finds the route for an ACME challenge. A certificate authority uses the address that the host name resolves to,
+   * which may be a Gateway's.
+   */
   function challengeFor(asked: Asked): Found {
     const found = asked.path.startsWith(CHALLENGE_PATH) ? matcher.find(asked) : undefined;
     return found !== undefined && 'route' in found && found.route.handling.answer !== undefined ? found : undefined;
   }
 
-  /** The route of a listener that forwards what it does not read. */
+  /** Returns the route of a listener that forwards bytes without parsing them. */
   function only(listener: Listener, host = ''): { listener: Listener; route?: Route } {
     const found = matcher.find({ host, path: '/', header: () => undefined, cookie: () => undefined }, listener.id);
     return found !== undefined && 'route' in found ? { listener, route: found.route } : { listener };
@@ -72,10 +79,11 @@ export function createPlaces(
       const listener = listeners.find(door, protocol, asked.host);
       const found = isForIngresses ? matcher.find(asked) : challengeFor(asked);
       if (found !== undefined && 'refused' in found) return { refused: 400, why: found.refused };
-      // If a port serves both an Ingress and a Gateway, the more exact host wins, and at a tie the Ingress.
+      // If a port serves both an Ingress and a Gateway, the more specific host wins, and the Ingress wins a tie.
       if (found !== undefined && exactnessOf(found.route.host) >= exactnessOf(listener?.host ?? '')) return found;
       if (listener === undefined) return { refused: 404 };
-      // HTTP/2 clients use one connection for all hosts in its certificate. A host of another listener gets 421: the client connects again.
+      // HTTP/2 clients reuse one connection for all hosts in its certificate. A request for another listener's host
+      // gets 421, so that the client reconnects.
       if (isHttp2 && isSecure && serverName !== undefined && listeners.find(door, protocol, serverName) !== listener)
         return { refused: 421 };
       const routed = matcher.find(asked, listener.id);

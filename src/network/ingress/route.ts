@@ -1,6 +1,7 @@
 /**
- * The common form of all rules for traffic from outside: Ingresses with their annotations, and Gateways with their routes.
- * Read next: table.ts (how a table is made), parts.ts (how it changes), match.ts (which route a request takes).
+ * The routing table: the common form of all rules for external traffic, from Ingresses with their annotations and from
+ * Gateways with their routes.
+ * Read next: table.ts (how a table is built), parts.ts (how it changes), match.ts (which route a request takes).
  */
 
 /** Certificate authorities request paths below this one to check that a host name leads here (RFC 8555 §8.3). */
@@ -9,7 +10,7 @@ export const CHALLENGE_PATH = '/.well-known/acme-challenge/';
 export const SELF_TEST_HOST = 'self-test.kontiki.invalid';
 
 export interface Table {
-  /** Sorted by precedence: the first route that matches takes the request. */
+  /** The routes, sorted by precedence: the first route that matches handles the request. */
   routes: Route[];
   pools: Record<string, Pool>;
   certificates: Certificate[];
@@ -18,7 +19,7 @@ export interface Table {
   clientTrusts?: ClientTrust[];
 }
 
-/** Adds the part of the Gateways to the table of Ingresses. */
+/** Merges the routing table of the Gateways into that of the Ingresses. */
 export const joined = (one: Table, other: Partial<Table> = {}): Table => ({
   routes: [...one.routes, ...(other.routes ?? [])],
   pools: { ...one.pools, ...other.pools },
@@ -27,22 +28,22 @@ export const joined = (one: Table, other: Partial<Table> = {}): Table => ({
   clientTrusts: [...(one.clientTrusts ?? []), ...(other.clientTrusts ?? [])],
 });
 
-/** A listener of a Gateway. Several may share a port: the one with the most exact host takes the request. */
+/** A listener of a Gateway. Several may share a port; the one with the most specific host handles the request. */
 export interface Listener {
-  /** `NAMESPACE/GATEWAY/LISTENER`; routes and certificates refer to a listener by it. */
+  /** The id `NAMESPACE/GATEWAY/LISTENER`, by which routes and certificates refer to the listener. */
   id: string;
   /** The port at which the proxy listens on its node. It may be one of the ports for Ingresses. */
   port: number;
   /** The port that clients use, needed for redirects. It may differ from `port`, for example if the Gateway has an address of its own. */
   publicPort: number;
   /**
-   * `tls` forwards connections without reading them; the server name in the TLS handshake chooses the route. `tcp` and `udp` forward all that
-   * comes to the port.
+   * The listener's protocol. `tls` forwards connections without reading them, and the server name in the TLS handshake
+   * selects the route. `tcp` and `udp` forward all traffic that arrives at the port.
    */
   protocol: 'http' | 'https' | 'tls' | 'tcp' | 'udp';
-  /** Of protocol `tls`: the proxy decrypts what it forwards. */
+  /** For protocol `tls`: whether the proxy terminates TLS before it forwards the connection. */
   isOpened?: boolean;
-  /** `shop.example`, `*.example` (any number of labels), or '' for all. */
+  /** The listener's host: `shop.example`, `*.example` (any number of labels), or '' for all hosts. */
   host: string;
 }
 
@@ -51,18 +52,24 @@ export interface Route {
   from: { kind: string; namespace: string; name: string };
   /** The id of the Gateway listener that serves this route. Without it the route is served at the ports of Ingresses. */
   listener?: string;
-  /** `shop.example`, `*.example` (covers one label, or with `listener` any number), or '' for any host. */
+  /**
+   * The route's host: `shop.example`, `*.example` (matches one label, or any number if `listener` is set), or '' for
+   * any host.
+   */
   host: string;
   path: PathMatch;
   /** All conditions must hold. */
   conditions?: Condition[];
-  /** One backend is drawn by weight. An empty list answers 503, or 500 for a route of a Gateway. */
+  /**
+   * The backends, one of which is picked at random by weight. If the list is empty, requests get 503, or 500 for a
+   * Gateway route.
+   */
   backends: Backend[];
   handling: Handling;
 }
 
 export interface Backend {
-  /** The key of a pool. '' marks a reference that leads nowhere: its share of the requests gets 500. */
+  /** The key of a pool. '' marks an unresolved backend reference, whose share of the requests gets 500. */
   pool: string;
   weight: number;
   /** Header changes for requests to this backend only. */
@@ -70,7 +77,7 @@ export interface Backend {
   responseHeaders?: HeaderChange;
 }
 
-/** Header names ignore case. */
+/** Changes to the headers of a request or response. Header names are case-insensitive. */
 export interface HeaderChange {
   set?: { name: string; value: string }[];
   /** Each value is appended to the existing one, after a comma. */
@@ -87,7 +94,7 @@ export interface PathMatch {
 
 export interface Condition {
   of: 'header' | 'cookie' | 'query' | 'method';
-  /** The name of a header is in lower case; a condition on the method has no name. */
+  /** The name of the header (in lower case), cookie or query parameter. A condition on the method has no name. */
   name: string;
   type: 'exact' | 'regex';
   value: string;
@@ -106,35 +113,37 @@ export interface Pool {
 }
 
 export interface Trust {
-  /** Sent to the Pod as the server name. The certificate must have this name unless `altNames` has an entry. */
+  /** The TLS server name sent to the Pod. The Pod's certificate must have this name unless `altNames` has an entry. */
   serverName: string;
-  /** Certificates in PEM; by default the authorities that the system trusts. */
+  /** CA certificates in PEM; by default the system's trusted CAs. */
   authoritiesPem?: string;
   /** The certificate must have one of these names: `DNS:shop.example` or `URI:spiffe://…`. */
   altNames?: string[];
 }
 
 export interface Certificate {
-  /** `NAMESPACE/NAME` of the Secret; '' for the certificate that the proxy shows where there is no other one at all. */
+  /** `NAMESPACE/NAME` of the Secret; '' for the fallback certificate that the proxy presents when it has no other. */
   secret: string;
-  /** It is shown where none is for the name that a client asks for. */
+  /** Marks the default certificate, presented when no certificate matches the server name that a client requests. */
   isDefault?: true;
   names: string[];
-  /** The id of the Gateway listener that shows the certificate. Without it the ports of Ingresses show it. */
+  /** The id of the Gateway listener that presents the certificate. If absent, the Ingress ports present it. */
   listener?: string;
   certificatePem: string;
   keyPem: string;
 }
 
-/** The clients of these hosts are asked for a certificate in the TLS handshake. */
+/**
+ * Client certificate settings (mutual TLS): clients of these hosts are asked for a certificate in the TLS handshake.
+ */
 export interface ClientTrust {
-  /** What the proxy checked, for the routes that need it: `NAMESPACE/NAME` of the Secret, or the id of a listener. */
+  /** The id by which routes require these settings: `NAMESPACE/NAME` of the Secret, or the id of a listener. */
   id: string;
   names: string[];
   /** The id of a Gateway listener, as for `Certificate`. */
   listener?: string;
   authoritiesPem: string;
-  /** The most certificates between that of the client and that of the authority. */
+  /** The maximum number of intermediate certificates between the client's certificate and the CA. */
   depth?: number;
   /** Connections of clients without a valid certificate are closed. Otherwise each route decides. */
   isRequired?: true;
@@ -142,29 +151,35 @@ export interface ClientTrust {
 
 /** What the proxy does with a request before and while it forwards it. An empty object changes nothing. */
 export interface Handling {
-  /** A protection that cannot be applied. The route refuses all requests because of it. */
+  /** Names an access restriction that the proxy cannot enforce. While it is set, the route rejects all requests. */
   closed?: string;
-  /** Patterns of paths that are closed for the same reason. */
+  /** Patterns of paths whose requests are rejected because their access restriction cannot be enforced. */
   closedPaths?: string[];
   /** Redirects clients without TLS to the same URL with TLS. */
   httpsOnly?: boolean;
   /** Only clients with a certificate may pass. */
   clients?: {
-    /** The id of the ClientTrust by which they were checked. */
+    /** The id of the ClientTrust that the client must have been verified against. */
     trust: string;
-    /** `ask`: any certificate will do, or none; the Pod decides. `optional`: none, or a valid one. */
+    /**
+     * How strictly certificates are required. With `ask`, any certificate or none is accepted, and the Pod decides.
+     * With `optional`, the client needs a valid certificate or none.
+     */
     mode: 'on' | 'optional' | 'ask';
-    /** Where others are sent, instead of an answer with 400. */
+    /** The URL to which rejected clients are redirected, instead of getting a 400 response. */
     errorPage?: string;
-    /** The Pod gets the certificate itself. */
+    /** Whether the client's certificate itself is passed to the Pod. */
     isPassedOn?: true;
   };
-  /** Sent as `Strict-Transport-Security` to clients with TLS, unless the Pod sends one. */
+  /** The value of `Strict-Transport-Security` for TLS clients, unless the Pod sends its own. */
   strictTransport?: string;
   redirect?: { location: string; status: number };
   /** Redirects the client to its own URL with these parts replaced. */
   redirectTo?: { scheme?: string; host?: string; port?: number; path?: PathChange; status: number };
-  /** The proxy answers with this text itself, also at the ports of Gateways: it is the answer to a certificate authority's challenge. */
+  /**
+   * A fixed response that the proxy sends itself, also on Gateway ports: the response to a certificate authority's
+   * challenge.
+   */
   answer?: { status: number; text: string };
   /** The path to which requests for `/` are redirected. */
   appRoot?: string;
@@ -173,11 +188,13 @@ export interface Handling {
   pathChange?: PathChange;
   requestHeaders?: HeaderChange;
   responseHeaders?: HeaderChange;
-  /** Each pool gets a copy of its percentage of the requests; the answers to copies are dropped. */
+  /**
+   * Request mirrors: each pool receives a copy of the given percentage of requests, and its responses are discarded.
+   */
   mirrors?: { pool: string; percent: number }[];
-  /** The limit from the client's request to the end of the answer, including all retries. */
+  /** The time limit from the client's request to the end of the response, including all retries. */
   requestTimeoutMs?: number;
-  /** The limit for one attempt at one Pod. */
+  /** The time limit for one attempt at one Pod. */
   tryTimeoutMs?: number;
   /** Errors have the form that gRPC clients understand: UNIMPLEMENTED if there is no route, UNAVAILABLE if there is no Pod. */
   isGrpc?: boolean;
@@ -190,7 +207,7 @@ export interface Handling {
   allow?: string[];
   deny?: string[];
   basic?: { realm: string; users: Record<string, string> };
-  /** A client needs an allowed address or a valid login, not both. */
+  /** If true, a client needs either an allowed address or a valid login, not both. */
   isAnyEnough?: boolean;
   external?: ExternalAuth;
   cors?: Cors;
@@ -198,31 +215,36 @@ export interface Handling {
   limits?: Limits;
   /** When a request is sent to another Pod; the default is RETRY_DEFAULT. */
   retry?: Retry;
-  /** Answers with one of these statuses are replaced by those of another Service. */
+  /** Custom error pages: responses with one of these statuses are replaced by responses from another Service. */
   errorPages?: ErrorPages;
   /** The host name that is sent to the Pod. */
   upstreamHost?: string;
   forwardedPrefix?: string;
   isUnlogged?: boolean;
-  /** Pods also get fields with an underscore in their names. */
+  /** Whether header fields with an underscore in their names are also passed to Pods. */
   keepsUnderscores?: boolean;
-  /** Pods get the body while it comes, even if its length is not known yet. */
+  /** Whether a request body of unknown length is streamed to the Pod as it arrives, instead of being buffered first. */
   isBodyStreamed?: boolean;
 }
 
-/** With a whole URL as its target, a rewrite redirects the client there, as in nginx. */
+/** Whether a rewrite target is an absolute URL. Such a rewrite redirects the client, as in nginx. */
 export const isWholeUrl = (target: string): boolean => /^(?:https?|\$scheme):\/\//i.test(target);
 
-/** `prefix` replaces whole path elements; `from` is the prefix that the route matched. */
+/** A change of the request path. `prefix` replaces whole path elements; `from` is the prefix that the route matched. */
 export type PathChange = { type: 'full'; value: string } | { type: 'prefix'; from: string; value: string };
 
 export interface ExternalAuth {
   url: string;
-  /** The pool of the Service that `url` names, if it names one: nodes do not know the names of the cluster's DNS. */
+  /**
+   * The pool of the Service that `url` names, if it names one. It is needed because nodes cannot resolve cluster DNS
+   * names.
+   */
   pool?: string;
   method: string;
   signInUrl?: string;
-  /** Headers that are copied from the answer of `url` into the request, in lower case. */
+  /**
+   * The lower-case names of the headers that are copied from the authentication service's response into the request.
+   */
   responseHeaders: string[];
 }
 
@@ -238,7 +260,10 @@ export interface Cors {
 
 export interface Affinity {
   cookie: string;
-  /** By default the path of the rule: Services of one host must not replace each other's cookies. */
+  /**
+   * The cookie's path. It defaults to the rule's path, so that Services on the same host do not overwrite each other's
+   * cookies.
+   */
   path?: string;
   maxAgeSeconds?: number;
   sameSite?: string;
@@ -247,27 +272,27 @@ export interface Affinity {
 
 export interface ErrorPages {
   statuses: number[];
-  /** The pool that answers instead. */
+  /** The pool that serves the error pages. */
   pool: string;
-  /** The headers that it gets about the request, besides the request's own. */
+  /** Headers that describe the original request, sent to that pool in addition to the request's own. */
   fields: { name: string; value: string }[];
 }
 
 export interface Retry {
-  /** The most retries, after the first try. */
+  /** The maximum number of retries after the first attempt. */
   retriesMax: number;
-  /** A Pod that breaks off, or does not take the connection, counts as well. */
+  /** Whether to retry when a Pod drops or refuses the connection. */
   onError: boolean;
-  /** A Pod that does not answer in time. */
+  /** Whether to retry when a Pod does not respond in time. */
   onTimeout: boolean;
   statuses: number[];
-  /** Requests that may have an effect each time, such as POST, are sent again as well. */
+  /** Whether non-idempotent requests, such as POST, are retried as well. */
   isForAll?: boolean;
-  /** The time from the first try on in which retries begin. */
+  /** How long after the first attempt a retry may still begin. */
   withinMs?: number;
   /** The wait before each retry. */
   pauseMs?: number;
-  /** The last Pod may get the request again if there is no other one. */
+  /** Whether the request may be retried on the same Pod if there is no other. */
   isForSamePod?: boolean;
 }
 
@@ -277,14 +302,14 @@ export interface Limits {
   perMinute?: number;
   burstMultiplier: number;
   connections?: number;
-  /** Client addresses without limits. */
+  /** Client addresses that are exempt from the limits. */
   free: string[];
 }
 
-/** nginx has no limit for 0 tries; it ends with the last Pod. */
+/** The upper limit on retries. nginx treats 0 tries as unlimited, and stops after the last Pod. */
 export const RETRIES_MAX = 10;
 
-/** `pauseMs`: the backoff of the route. */
+/** Builds the retry policy of a Gateway route. `pauseMs` is the route's backoff. */
 export const routeRetry = (
   { codes = [], attempts = 1 }: { codes?: readonly number[]; attempts?: number },
   pauseMs: number,

@@ -1,4 +1,7 @@
-/** Keeps the proxy of this node running while there is traffic for it. One that dies is started again with the whole table. */
+/**
+ * Keeps this node's ingress proxy running while there is traffic to serve. If the proxy dies, it is restarted with the
+ * complete routing table.
+ */
 import { keepCompanion } from '#src/base/kept-companion.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -17,23 +20,29 @@ const PORT_CLOSED: ProblemKind = {
 
 const COMMAND = 'ingress';
 const LOG = 'ingress-access';
-/** The proxy ends by itself in time; this is for one that hangs. */
+/** The time after which a proxy that hangs during shutdown is killed. Normally it exits by itself before that. */
 const KILL_MS = END_MS_MAX + 10_000;
 const RETRY_MS = 200;
 const RETRY_MS_MAX = 30_000;
 
-/** From this number of cores on there is a worker for each of them. A single worker is enough for some thousand small pages a second. */
+/**
+ * By default there is one worker for every this many cores. A single worker can serve a few thousand small pages a
+ * second.
+ */
 const CORES_PER_WORKER = 4;
 const USUAL_WORKERS_MAX = 4;
 
-/** The number of workers where the settings name none. */
+/** The default number of workers, used if the settings specify none. */
 export const usualWorkers = (cores: number): number =>
   Math.min(Math.max(Math.floor(cores / CORES_PER_WORKER), 1), USUAL_WORKERS_MAX);
 
 export interface Runner {
-  /** Call this when the ledger may have news. The proxy runs while it is needed, and ends when there is no traffic to serve. */
+  /**
+   * Call this when the routing table in `ledger` may have changed. The proxy runs while `isNeeded` is true, and exits
+   * when there is no traffic to serve.
+   */
   use(isNeeded: boolean): void;
-  /** `isRestart`: the proxy keeps its ports open for that of the node's next process. */
+  /** Stops the proxy. With `isRestart`, the proxy keeps its ports open for the proxy of the node's next process. */
   stop(isRestart?: boolean): void;
   /** The metrics in Prometheus' text format; '' if no proxy runs. */
   metricsText(): string;
@@ -53,7 +62,10 @@ export function createRunner(options: {
   onCertificates: (problems: Readonly<Record<string, string>>) => void;
 }): Runner {
   const { companions, clock, log, host, settings, ledger } = options;
-  /** The proxy has not taken the last change yet. What changes meanwhile waits in the ledger, as one change. */
+  /**
+   * True while the proxy has not yet applied the last change. Further changes accumulate in `ledger` and are sent as
+   * one.
+   */
   let isBusy = false;
   let metrics = '';
 
@@ -77,7 +89,7 @@ export function createRunner(options: {
     }
   }
 
-  /** The next change, if there is one and the proxy can take it. */
+  /** Returns the message with the next change, if there is one and the proxy is ready for it. */
   function changes(isWhole: boolean): object[] {
     const change = isWhole || !isBusy ? ledger.take(isWhole) : undefined;
     if (change === undefined) return [];

@@ -1,6 +1,7 @@
 /**
- * The routes of all Ingresses, kept up to date one Ingress at a time: the cost of a change does not depend on how many there are.
- * Owns: which of several competing routes counts, and who uses which Service and Secret.
+ * The routes of all Ingresses, updated one Ingress at a time, so that the cost of a change does not depend on the
+ * number of Ingresses.
+ * Owns: which of several conflicting routes wins, and which Ingresses use each Service and Secret.
  * Read next: ingress-routes.ts (what one Ingress becomes), parts.ts (the form of the result).
  */
 import type { Ingress } from '#src/api/objects/networking.ts';
@@ -15,31 +16,34 @@ import { CHALLENGE_PATH, type Route } from './route.ts';
 export interface IngressReport {
   ingress: Ingress;
   problems: Problem[];
-  /** It belongs to no controller, and certainly not to this one. */
+  /** Set if the Ingress belongs to no controller, including this one. */
   isStray?: true;
 }
 
-/** An Ingress with what it has become. */
+/** An Ingress together with the routes, pools and certificates derived from it. */
 interface Entry extends Made {
   key: string;
   ingress: Ingress;
-  /** Sorts by age: of two Ingresses with the same rule the older one counts, so that a new one takes nothing from others. */
+  /**
+   * A sort key by creation time. If two Ingresses have the same rule, the older one wins, so that a new Ingress cannot
+   * take traffic from others.
+   */
   age: string;
   services: Set<string>;
   secrets: readonly string[];
 }
 
-/** One host and path. */
+/** The Ingress rules that compete for one host and path. */
 interface Place {
-  /** The older Ingress first. */
+  /** The rules that claim this host and path, oldest Ingress first. */
   claims: { entry: Entry; draft: Draft }[];
-  /** The keys of its routes in the table. */
+  /** The routing table keys of the routes for this host and path. */
   keys: string[];
-  /** The messages for Ingresses that lose a conflict, by their keys. */
+  /** Messages for the Ingresses that lose a conflict, keyed by Ingress. */
   overlaps: Map<string, string>;
 }
 
-/** Takes the parts that change. */
+/** Receives each changed entry of the routing table; undefined means that the entry was removed. */
 export type Put = <K extends Kind>(kind: K, key: string, part: Parts[K] | undefined) => void;
 
 export const keyOf = ({ metadata }: Ingress): string => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
@@ -49,12 +53,12 @@ export class Sites {
   readonly #put: Put;
   readonly #entries = new Map<string, Entry>();
   readonly #places = new Map<string, Place>();
-  /** The number of rules for each host, but for those that count only where there is no other. */
+  /** The number of rules for each host, not counting fallback rules that apply only if the host has no other rule. */
   readonly #rules = new Map<string, number>();
   readonly #pools = new Map<string, { found: FoundPool; users: Set<string> }>();
   readonly #poolsOf = new Index();
   readonly #placesOf = new Index();
-  /** By namespace and host, then by Ingress. */
+  /** The host-wide access restrictions, keyed by namespace and host, then by Ingress. */
   readonly #guards = new Map<string, Map<string, Guard>>();
   readonly #usersOf = { services: new Index(), secrets: new Index() };
   readonly #touched = new Set<string>();
@@ -85,12 +89,12 @@ export class Sites {
     return this.#usersOf[kind].has(key);
   }
 
-  /** The Secrets that an Ingress names, as it was taken last. */
+  /** The Secrets that an Ingress referred to when it was last passed to `put`. */
   secretsOf(key: string): readonly string[] {
     return this.#entries.get(key)?.secrets ?? [];
   }
 
-  /** Takes an Ingress as it is now. */
+  /** Adds or updates an Ingress. */
   put(ingress: Ingress): void {
     const key = keyOf(ingress);
     const services = new Set<string>();
@@ -104,14 +108,14 @@ export class Sites {
     const age = `${ingress.metadata.creationTimestamp ?? ''} ${key}`;
     const entry: Entry = { ...made, key, ingress, age, services, secrets: secretsOf(ingress) };
     const before = this.#entries.get(key);
-    // First what comes, so that nothing that stays is taken away and given back.
+    // The new entry is added before the old one is removed, so that unchanged parts are not removed and added again.
     this.#entries.set(key, entry);
     this.#enter(entry);
     if (before !== undefined) this.#leave(before, entry);
     this.#news.add(key);
   }
 
-  /** The Ingress is gone, or belongs to another controller now. */
+  /** Removes an Ingress that was deleted or now belongs to another controller. */
   drop(key: string): void {
     const before = this.#entries.get(key);
     if (before === undefined) return;
@@ -120,7 +124,7 @@ export class Sites {
     this.#news.add(key);
   }
 
-  /** The Pods of a Service have changed. */
+  /** Updates the pools of a Service whose Pods have changed. */
   refresh(service: string): void {
     for (const id of this.#poolsOf.get(service)) {
       const known = this.#pools.get(id);
@@ -165,7 +169,7 @@ export class Sites {
       const id = placeOf(draft);
       const place = this.#places.get(id) ?? { claims: [], keys: [], overlaps: new Map() };
       this.#places.set(id, place);
-      // Most Ingresses come in the order of their age.
+      // Most Ingresses arrive in order of creation, so the search starts at the end.
       const at = place.claims.findLastIndex((one) => one.entry.age <= age);
       place.claims.splice(at + 1, 0, { entry, draft });
       this.#touched.add(id);
@@ -186,7 +190,7 @@ export class Sites {
     for (const secret of secrets) this.#usersOf.secrets.add(secret, key);
   }
 
-  /** `now`: what is in its place. */
+  /** Removes an entry. `now` is the entry that replaces it, if any. */
   #leave(entry: Entry, now: Entry | undefined): void {
     const { key, drafts, pools, services, secrets } = entry;
     const hosts = new Set(now?.guard === undefined ? [] : now.drafts.map(({ route }) => route.host));
@@ -216,7 +220,7 @@ export class Sites {
     for (const secret of secrets) if (now?.secrets.includes(secret) !== true) this.#usersOf.secrets.delete(secret, key);
   }
 
-  /** Takes what an Ingress demands for its host; undefined: nothing any more. */
+  /** Records the access restriction that an Ingress sets for its whole host; undefined removes it. */
   #protect({ from, host }: Route, key: string, guard: Guard | undefined): void {
     const place = `${from.namespace} ${host}`;
     const guards = this.#guards.get(place) ?? new Map<string, Guard>();
@@ -230,7 +234,7 @@ export class Sites {
     }
   }
 
-  /** What other Ingresses of the namespace demand for a host. */
+  /** The access restrictions that other Ingresses in the namespace set for the route's host. */
   #guardsOf({ from, host }: Route, key: string): Guard[] {
     const guards = this.#guards.get(`${from.namespace} ${host}`);
     if (guards === undefined) return [];
@@ -238,9 +242,9 @@ export class Sites {
     return others.toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, guard]) => guard);
   }
 
-  /** Adds what other Ingresses of the namespace demand for the host. */
+  /** Returns the route with the access restrictions that other Ingresses in the namespace set for its host. */
   #protected(route: Route, key: string): Route {
-    // Certificates are renewed all the same.
+    // ACME challenge routes are exempt, so that certificates can still be renewed.
     if (this.#guards.size === 0 || isChallenge(route)) return route;
     return this.#guardsOf(route, key).reduce((one, { handling }) => {
       const closedPaths = [...(handling.closedPaths ?? []), ...(one.handling.closedPaths ?? [])];
@@ -253,7 +257,8 @@ export class Sites {
     const count = (this.#rules.get(host) ?? 0) + more;
     if (count === 0) this.#rules.delete(host);
     else this.#rules.set(host, count);
-    // A redirect between `www.shop.example` and `shop.example` begins or ceases to count.
+    // The host's first rule disables the redirect between `www.shop.example` and `shop.example`, and removing its last
+    // rule enables it again.
     if (count === (more === 1 ? 1 : 0)) this.#touched.add(placeAt(host, '', 'prefix', false));
   }
 
@@ -306,19 +311,25 @@ const placeAt = (host: string, path: string, type: string, isDefault: boolean): 
 const placeOf = ({ route: { host, path }, isDefault }: Draft): string =>
   placeAt(host, path.value, path.type, isDefault);
 
-/** cert-manager makes an Ingress for each challenge; a long regular expression in the user's Ingress must not take its requests. */
+/**
+ * Whether a route serves an ACME challenge. cert-manager creates an Ingress for each challenge, and a long regular
+ * expression in the user's Ingress must not capture its requests.
+ */
 const isChallenge = ({ path: { type, value } }: Route): boolean => type !== 'regex' && value.startsWith(CHALLENGE_PATH);
 
 const LENGTH_MAX = 99_999;
 
-/** The longest path comes first, then exact before prefix, as the Ingress API requires. The matcher tells hosts apart. */
+/**
+ * Returns a route's sort key: the longest path first, then exact before prefix, as the Ingress API requires. Hosts are
+ * distinguished by the matcher.
+ */
 function rankOf({ route, isDefault }: Draft): string {
   const { path } = route;
   const shortness = sorted(LENGTH_MAX - Math.min(path.value.length, LENGTH_MAX));
   return `${isDefault ? 3 : isChallenge(route) ? 1 : 2} ${shortness} ${path.type === 'exact' ? 0 : 1}`;
 }
 
-/** Several values for a key. */
+/** A map from a key to a set of values. */
 class Index {
   readonly #values = new Map<string, Set<string>>();
 

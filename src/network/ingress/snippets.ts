@@ -1,18 +1,25 @@
 /**
- * Snippets are code for nginx, which this proxy does not run. Those that refuse requests protect paths, though, and such paths stay closed. Pure.
+ * Snippet annotations are nginx configuration, which this proxy does not run. Snippets that reject requests protect
+ * paths, though, so the proxy blocks those paths. Pure.
  */
 import { tryRegexp } from '#src/base/re2.ts';
 import type { Handling } from './route.ts';
 
-/** Directives that refuse requests, or ask for a login. `allow` alone refuses nobody, and `auth_request_set` only copies a field. */
+/**
+ * Matches directives that reject requests or require a login. `allow` alone rejects nobody, and `auth_request_set` only
+ * copies a header.
+ */
 const REFUSING =
   /(?:^|[\s;{}])(?:deny|return\s+[45]\d\d|internal|auth_(?!request_set\b|\w+\s+off\b)\w+|ssl_verify_client|access_by_lua\w*|modsecurity\w*)(?=[\s;{]|$)/;
-/** A block for some paths, without blocks inside. */
+/** Matches a `location` block without nested blocks. */
 const LOCATION = /(?<![^\s;{}])location\s+(?:(=|~\*|~|\^~)\s*)?("[^"]*"|'[^']*'|[^\s{}]+)\s*\{([^{}]*)\}/g;
 
 export const isSnippet = (annotation: string): boolean => /^(?:configuration|server)-snippet$/.test(annotation);
 
-/** Returns the name of the annotation as `closed` if it protects more than single locations, else patterns of the paths that it protects. */
+/**
+ * Returns what a snippet blocks: the annotation's name as `closed` if it protects more than individual locations,
+ * otherwise patterns of the paths that it protects.
+ */
 export function closedBy(annotation: string, snippet: string): Pick<Handling, 'closed' | 'closedPaths'> {
   const code = snippet.replaceAll(/(?<!\S)#.*$/gm, '');
   const closedPaths: string[] = [];
@@ -27,7 +34,10 @@ export function closedBy(annotation: string, snippet: string): Pick<Handling, 'c
   return closedPaths.length === 0 ? {} : { closedPaths };
 }
 
-/** Patterns match from the start of a path, and ignore case unless they say otherwise. */
+/**
+ * Converts an nginx location to a pattern. Patterns match from the start of a path, and ignore case unless they specify
+ * otherwise.
+ */
 function patternOf(sign: string | undefined, place: string): string {
   if (sign === '~') return `(?-i:.*(?:${place}))`;
   if (sign === '~*') return `.*(?:${place})`;

@@ -1,6 +1,6 @@
 /**
- * Stored objects → the table that proxies use, as a whole: for `kontiki why` and the like. A node keeps it up to date by the same rules, which
- * are in sites.ts. Pure.
+ * Builds the complete routing table from stored objects in one pass, for `kontiki why` and similar tools. A node
+ * updates its table incrementally by the same rules, which are in sites.ts. Pure.
  * Read next: route.ts (the result), sites.ts, match.ts (which finds the route of a request).
  */
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
@@ -37,7 +37,10 @@ export function tableOf({ ingresses, classes, ...referred }: Facts): Tabled {
   return { table, reports: reports.toSorted(byAge) };
 }
 
-/** Why the certificate in a stored Secret cannot be used. Whether the proxies have one from before is not known here. */
+/**
+ * Returns why the certificate in a stored Secret is unusable, if it is. This function cannot tell whether the proxies
+ * still hold an earlier certificate.
+ */
 export function spoiledIn(secret: Secret | undefined): string | undefined {
   const found = certificateFrom(secret?.data ?? {});
   return 'problem' in found ? `${found.problem}; ${STILL}, if there was one` : undefined;

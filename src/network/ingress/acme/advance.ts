@@ -14,7 +14,7 @@ import type { Settings } from './settings.ts';
 import { begin, step, type Step } from './steps.ts';
 import type { Wanted } from './wanted.ts';
 
-/** The longest time between two checks whether a certificate is due. */
+/** The longest time between two checks of whether a certificate is due for renewal. */
 export const RENEWAL_MS = 3_600_000;
 const REMEDY = 'each name must lead to port 80 of this cluster';
 
@@ -26,12 +26,12 @@ export interface Ground {
   vault: Vault;
   settings: Settings;
   account: () => Promise<AcmeAccount>;
-  /** Returns 0 if an order may be made now, otherwise the time until then. */
+  /** Returns 0 if an order may be placed now, or else the time until it may. */
   turnMs: () => number;
   recordEvent: (note: EventNote) => void;
 }
 
-/** Returns the time until the next check. */
+/** Advances one certificate by one step, and returns the time until the next check. */
 export async function advance(one: Wanted, ground: Ground): Promise<number> {
   const { clock, crypto, vault, settings, recordEvent } = ground;
   const { namespace, secretName } = one;
@@ -46,7 +46,8 @@ export async function advance(one: Wanted, ground: Ground): Promise<number> {
   if (need === 'none' && target !== undefined) {
     const restMs = lastsMs(target, clock.wallMs());
     const wanted = await wantedRenewal(oldPem ?? '', ground);
-    // The authority may want it earlier, for example since it has to revoke the certificate. Later it would leave no time for failures.
+    // The authority may request an earlier renewal, for example because it has to revoke the certificate. A later time
+    // is ignored, because it would leave no margin for failures.
     const earlyMs = wanted === undefined ? restMs : wanted.atMs - clock.wallMs();
     if (earlyMs > 0) return Math.min(restMs, earlyMs, wanted?.againMs ?? restMs);
   }
@@ -67,14 +68,14 @@ export async function advance(one: Wanted, ground: Ground): Promise<number> {
     await vault.drop(orderNameOf(one));
     const message = `Secret ${secretName} has a certificate for ${one.names.join(', ')}, valid until ${formatTime(facts.notAfterMs)}`;
     recordEvent({ type: 'Normal', reason: 'CertificateIssued', message });
-    // The next check asks when the authority wants it to be renewed.
+    // The next check queries the authority for its preferred renewal time.
     return Math.min(lastsMs(kept, clock.wallMs()), RENEWAL_MS);
   }
   if (next.order !== held?.order) await vault.write(secretOf(next.order, keyPem), stored);
   return next.is === 'open' ? next.againMs : reportFailure(one, next, ground);
 }
 
-/** Returns when the authority wants the certificate to be renewed; undefined if it does not say. */
+/** Returns the time at which the authority wants the certificate to be renewed; undefined if it gives none. */
 async function wantedRenewal(
   certificatePem: string,
   { account, crypto }: Ground,
@@ -82,15 +83,15 @@ async function wantedRenewal(
   try {
     const window = await (await account()).renewal?.(certificatePem);
     if (window === undefined) return undefined;
-    // A point of the window that differs between certificates, and is the same each time.
+    // Pick a point in the window that differs between certificates but is stable for each.
     const part = Number.parseInt(crypto.describeCertificate(certificatePem).fingerprint.slice(0, 8), 16) / 2 ** 32;
     return { atMs: window.fromMs + part * (window.untilMs - window.fromMs), againMs: window.againMs };
   } catch {
-    return undefined; // The usual time holds, and the next check asks again.
+    return undefined; // The default renewal time applies, and the next check queries again.
   }
 }
 
-/** Returns the stored order, unless it is for other names or another authority: then it is useless. */
+/** Returns the stored order, unless it is for different names or a different authority. */
 function heldFor({ names }: Wanted, { directory }: Settings, stored: Secret | undefined): ReturnType<typeof orderIn> {
   const held = stored && orderIn(stored);
   return held?.order.directory === directory && held.order.names.join() === names.join() ? held : undefined;

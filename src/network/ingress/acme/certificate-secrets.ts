@@ -1,4 +1,7 @@
-/** Secrets with ordered certificates. A Secret that a person has made, or whose certificate a person has replaced, is not changed. Pure. */
+/**
+ * The Secrets that hold certificates ordered through ACME. A Secret that a user created, or whose certificate a user
+ * has replaced, is never changed. Pure.
+ */
 import { formatTime } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { CertificateFacts } from '#src/base/ports/crypto.ts';
@@ -9,10 +12,16 @@ import type { Wanted } from './wanted.ts';
 const NAMES = 'kontiki/acme-names';
 const DIRECTORY = 'kontiki/acme-directory';
 const RENEW = 'kontiki/acme-renew-at';
-/** The fingerprint of the ordered certificate; if the Secret holds another certificate, somebody else has put it there. */
+/**
+ * The annotation with the fingerprint of the ordered certificate. If the Secret holds a different certificate, somebody
+ * else has put it there.
+ */
 const FINGERPRINT = 'kontiki/acme-fingerprint';
 
-/** `metadata` belongs to the Secret; it is undefined if there is none. */
+/**
+ * Returns whether a new or a renewed certificate is needed. `metadata` is that of the Secret, or undefined if there is
+ * none.
+ */
 export function needOf(
   metadata: Secret['metadata'] | undefined,
   { names }: Wanted,
@@ -23,11 +32,11 @@ export function needOf(
   const { annotations = {} } = metadata;
   if (annotations[FINGERPRINT] === undefined) return 'foreign';
   if (annotations[NAMES] !== names.join(',') || annotations[DIRECTORY] !== directory) return 'new';
-  // A time that cannot be read counts as past.
+  // An unparsable time counts as being in the past.
   return Date.parse(annotations[RENEW] ?? '') > nowMs ? 'none' : 'renewed';
 }
 
-/** The time until the certificate is renewed. */
+/** Returns the time until the certificate is due for renewal. */
 export const lastsMs = ({ metadata }: Secret, nowMs: number): number =>
   Math.max(Date.parse(metadata.annotations?.[RENEW] ?? '') - nowMs, 0);
 
@@ -43,7 +52,7 @@ export function isForeign(secret: Secret, describe: (pem: string) => Certificate
   }
 }
 
-/** `before` is the Secret that is renewed. */
+/** Builds the Secret for an issued certificate. `before` is the Secret that is being renewed, if any. */
 export function keptSecret(
   { namespace, secretName, names }: Wanted,
   { directory }: Settings,

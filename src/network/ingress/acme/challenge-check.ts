@@ -1,4 +1,7 @@
-/** Checks whether the proxies answer a challenge yet: an authority asks any one of them, once, and a wrong answer counts as a failure. */
+/**
+ * Checks whether the proxies already serve a challenge. The authority queries any one of them, only once, and a wrong
+ * response counts as a failure.
+ */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { AcmeChallenge } from '#src/base/ports/acme.ts';
@@ -21,7 +24,7 @@ function proxiesOf(nodes: readonly Node[]): string[] {
   });
 }
 
-/** Counts the proxies that answer all of these challenges. */
+/** Counts the proxies that serve all of these challenges. */
 export async function countAnswering(
   http: Http,
   nodes: readonly Node[],
@@ -40,7 +43,7 @@ export async function countAnswering(
       });
       return status === 200 && new TextDecoder().decode(body).trim() === challenge.text;
     } catch {
-      return false; // The proxy is starting or its node is stopping; the next step asks again.
+      return false; // The proxy is starting or its node is stopping. The next step checks again.
     }
   };
   const each = await Promise.all(

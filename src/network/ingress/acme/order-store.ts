@@ -1,11 +1,14 @@
-/** Reads and writes the Secrets of certificates on the leader's node. Its writes are refused once the leader's term is over. */
+/**
+ * Reads and writes the Secrets of certificates on the leader's node. Its writes are rejected once the leader's term has
+ * ended.
+ */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { type Client, found } from '#src/client/client.ts';
 import { decode, encode, hashOf, ORDERS_NAMESPACE } from './orders.ts';
 
-/** The Secret with the cluster's account key; there is one for each authority. */
+/** Returns the name of the Secret with the cluster's account key. There is one for each authority. */
 const accountNameOf = (directory: string): string => `kontiki-acme-account-${hashOf(directory)}`;
 
 const SECRETS: ResourceRef = { group: '', version: 'v1', resource: 'secrets' };
@@ -13,7 +16,7 @@ const KEY = 'account.key';
 
 export interface Vault {
   read(namespace: string, name: string): Promise<Secret | undefined>;
-  /** `before` is the Secret that is replaced; the write fails if somebody has changed it meanwhile. */
+  /** Writes a Secret. `before` is the Secret being replaced; the write fails if it has changed meanwhile. */
   write(secret: Secret, before: Secret | undefined): Promise<void>;
   /** Deletes an order. */
   drop(name: string): Promise<void>;

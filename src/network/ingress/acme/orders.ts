@@ -1,6 +1,6 @@
 /**
- * Stores certificate orders as Secrets: so a new leader's node continues the orders of the previous one, and the proxy
- * of every node can answer their challenges. Pure.
+ * Stores certificate orders as Secrets, so that a new leader can continue the previous leader's orders and every node's
+ * proxy can answer their challenges. Pure.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
@@ -14,22 +14,25 @@ import type { Wanted } from './wanted.ts';
 export const ORDERS_NAMESPACE = SETTINGS_NAMESPACE;
 const FOR = 'kontiki/acme-for';
 const HASH_BYTES = 8;
-/** The wait after the first failure. Authorities limit failures per hour: with this value four tries fit into the first hour. */
+/**
+ * The delay after the first failure. Authorities limit failures per hour, and with this value four attempts fit into
+ * the first hour.
+ */
 const RETRY_MS = 60_000;
 const RETRY_FACTOR = 4;
 const RETRY_MS_MAX = 12 * 3_600_000;
 
 export type OrderState =
-  /** The proxies are learning the answers to the challenges. */
+  /** The challenge responses are being distributed to the proxies. */
   | { is: 'spreading'; url: string; sinceMs: number; challenges: AcmeChallenge[] }
-  /** The authority has been asked to check the challenges. */
+  /** The authority has been asked to validate the challenges. */
   | { is: 'checked'; url: string; sinceMs: number; challenges: AcmeChallenge[] }
-  /** The order has failed; a new one is made at `untilMs`. Earlier releases did not record `failedMs`. */
+  /** The order has failed, and a new one is placed at `untilMs`. Earlier releases did not record `failedMs`. */
   | { is: 'waiting'; untilMs: number; failedMs?: number };
 
-/** All times are from the wall clock, so that the node of another leader can use them. */
+/** A certificate order. All its times are wall-clock times, so that another leader's node can use them. */
 export interface Order {
-  /** `NAMESPACE/NAME` of the Secret that gets the certificate. */
+  /** The `NAMESPACE/NAME` of the Secret that receives the certificate. */
   target: string;
   names: string[];
   directory: string;
@@ -45,11 +48,13 @@ const PREFIX = 'kontiki-acme-order-';
 export const orderNameOf = ({ namespace, secretName }: Pick<Wanted, 'namespace' | 'secretName'>): string =>
   PREFIX + hashOf(`${namespace}/${secretName}`);
 
-/** Orders are found by name, since nodes do not cache the labels of Secrets. */
+/**
+ * Returns true for an order's Secret. Orders are recognized by name, because nodes do not cache the labels of Secrets.
+ */
 export const isOrder = ({ metadata }: Pick<KubeObject, 'metadata'>): boolean =>
   metadata?.namespace === ORDERS_NAMESPACE && metadata.name?.startsWith(PREFIX) === true;
 
-/** `keyPem` is the private key of the ordered certificate. */
+/** Builds the Secret that stores an order. `keyPem` is the private key of the ordered certificate. */
 export function secretOf(order: Order, keyPem: string): Secret {
   const [namespace = '', secretName = ''] = order.target.split('/');
   return {
@@ -90,7 +95,10 @@ export function challengeRoutes(secrets: readonly (Secret | undefined)[]): Route
   });
 }
 
-/** The time until a failed order is made again. One that has failed by a clock that was ahead is made at once. */
+/**
+ * Returns the time until a failed order is retried. An order whose failure time is in the future, because a clock was
+ * ahead, is retried immediately.
+ */
 export const untilRetryMs = (
   { untilMs, failedMs = 0 }: Extract<OrderState, { is: 'waiting' }>,
   nowMs: number,

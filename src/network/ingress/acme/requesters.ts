@@ -4,17 +4,17 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import { type AnyRoute, type Gateway, type GatewayListener, GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { RouteState } from '#src/network/ingress/gateway/table.ts';
 
-/** An object that serves hosts, whether it asks for certificates or not. */
+/** An object that serves hosts, whether or not it requests certificates. */
 export interface Asker {
   apiVersion: string;
   kind: 'Ingress' | 'Gateway' | AnyRoute['kind'];
   metadata: ObjectMeta;
-  /** Other namespaces to which the hosts belong as well. */
+  /** Other namespaces that also own these hosts. */
   sharedWith?: readonly string[];
   /** The hosts in lower case. */
   hosts: readonly string[];
   entries: readonly Entry[];
-  /** The message for an object that asks for a certificate but has no entry. */
+  /** What the object needs, for the message shown when it requests a certificate but has no entry. */
   needs: string;
 }
 
@@ -33,7 +33,7 @@ const lower = (hosts: readonly string[]): string[] => [
   ...new Set(hosts.filter((host) => host !== '').map((host) => host.toLowerCase())),
 ];
 
-/** Makes each asker once: all are asked for at each change of any. */
+/** Memoizes the conversion of each object, because all objects are converted whenever any one changes. */
 function once<T extends object>(make: (from: T) => Asker): (from: T) => Asker {
   const known = new WeakMap<T, Asker>();
   return (from) => {
@@ -65,10 +65,13 @@ export const ingressAsker = once(({ metadata, spec }: Ingress): Asker => {
   };
 });
 
-/** `hasOwnAddress`: the Gateway has an address of its own, so the ports of the nodes do not count for it. */
+/**
+ * Converts a Gateway. `hasOwnAddress` is true if the Gateway has its own address, so that the nodes' ports do not apply
+ * to it.
+ */
 export function gatewayAsker({ metadata, spec }: Gateway, hasOwnAddress: boolean): Asker {
   const { listeners } = spec;
-  // Where Gateways share the nodes' addresses, port 80 of the nodes always answers challenges, whatever the listeners are.
+  // If Gateways share the nodes' addresses, the nodes' port 80 always answers challenges, regardless of the listeners.
   const isReached = !hasOwnAddress || listeners.some(({ port, protocol }) => port === 80 && protocol === 'HTTP');
   return {
     apiVersion: `${GROUP}/v1`,
@@ -83,8 +86,8 @@ export function gatewayAsker({ metadata, spec }: Gateway, hasOwnAddress: boolean
 }
 
 /**
- * A route brings hosts to Gateways that may be in other namespaces, and whose listeners need not name them. Only hosts that the route
- * itself names count: those of the listeners are the Gateway's.
+ * Converts a route. A route adds hosts to Gateways that may be in other namespaces and whose listeners need not name
+ * them. Only the hosts that the route itself names count; those of the listeners belong to the Gateway.
  */
 export const routeAsker = once(({ route, attachments }: RouteState): Asker => {
   const listeners = attachments.flatMap((one) => one.listeners);

@@ -1,19 +1,27 @@
 /** The cluster's certificate authority, which its administrator sets in a ConfigMap. Without it no certificate is ordered. Pure. */
 import { SETTINGS_NAME } from '#src/client/cluster-settings.ts';
 
-/** The cluster's certificate authority, which its administrator names. Without it no certificate is ordered. */
+/**
+ * The ACME certificate authority that the cluster's administrator has configured. Without it no certificate is ordered.
+ */
 export interface Settings {
   directory: string;
   email?: string;
   authorityPem?: string;
-  /** A Secret beside the settings, with `id` and `key` of the account that users have with the authority itself. */
+  /**
+   * The name of a Secret in the settings' namespace, with the `id` and `key` of an existing account at the authority
+   * (external account binding).
+   */
   externalAccount?: string;
 }
 
 const KEYS = ['directory', 'email', 'agreeToTerms', 'authority', 'externalAccount'];
 const HOW = `'kubectl edit settings ${SETTINGS_NAME}', and set spec.certificates with directory and agreeToTerms`;
 
-/** `data` is undefined if no authority is configured. A problem names the field and what to write there. */
+/**
+ * Parses the ACME settings. `data` is undefined if no authority is configured. A problem names the field and what to
+ * write there.
+ */
 export function settingsOf(data: Readonly<Record<string, string>> | undefined): Settings | { problem: string } {
   if (data === undefined) return { problem: `no certificate authority is named: ${HOW}` };
   const get = (key: string): string => data[key]?.trim() ?? '';

@@ -11,16 +11,16 @@ import { isInFuture } from '#src/base/stored-time.ts';
 import { countAnswering } from './challenge-check.ts';
 import { type Order, type OrderState, waitAfter, untilRetryMs } from './orders.ts';
 
-/** The time that all proxies have to learn a challenge; after that it is enough if some answer. */
+/** How long to wait for all proxies to serve a challenge. After that, it is enough if some of them do. */
 const SPREAD_MS_MAX = 30_000;
-/** Authorities usually need seconds, but some have a queue. */
+/** The time limit for validation. Authorities usually need seconds, but some have a queue. */
 const CHECK_MS_MAX = 15 * 60_000;
 const LOOK_MS = 1000;
 /** The longest interval between two polls of an order; polling backs off. */
 const LOOK_MS_MAX = 15_000;
 
 export type Step =
-  /** The order continues; the next look is due after `againMs`. */
+  /** The order is still open, and the next poll is due after `againMs`. */
   | { is: 'open'; order: Order; againMs: number }
   | { is: 'failed'; order: Order; why: string }
   | { is: 'done'; certificatePem: string };
@@ -35,7 +35,7 @@ interface Ground {
 export async function begin(
   draft: Omit<Order, 'state'>,
   { clock, account }: Pick<Ground, 'clock' | 'account'>,
-  /** The certificate that is renewed. */
+  /** The certificate that is being renewed. */
   replacedPem?: string,
 ): Promise<Step> {
   try {
@@ -87,7 +87,7 @@ function reasonOf({ problems }: AcmeProgress): string {
   return all.join('; ') || 'the authority gives no reason';
 }
 
-/** Respects the authority's Retry-After. */
+/** Delays the next poll to respect the authority's Retry-After. */
 const afterWait = (step: Extract<Step, { is: 'open' }>, waitMs = 0): Step => ({
   ...step,
   againMs: Math.max(step.againMs, waitMs),

@@ -1,4 +1,4 @@
-/** Finds the certificates that objects with the annotation `kontiki/acme: "true"` ask for. Pure. */
+/** Finds the certificates requested by objects with the annotation `kontiki/acme: "true"`. Pure. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Subject } from '#src/client/event-recorder.ts';
 import type { Asker, Entry } from './requesters.ts';
@@ -11,7 +11,7 @@ export interface Wanted {
   secretName: string;
   /** The host names, sorted and in lower case. */
   names: string[];
-  /** The object that gets the Events. */
+  /** The object on which Events are recorded. */
   about: Subject;
 }
 
@@ -26,7 +26,10 @@ export const isAsking = ({ metadata }: KubeObject): boolean =>
 const HOW =
   'a name with * needs a certificate from elsewhere: cert-manager gets it by DNS, or put yours into the Secret';
 
-/** `askers` must contain all objects that are served here, since a host name belongs to the namespace that used it first. */
+/**
+ * Lists the desired and the rejected certificates. `askers` must contain all objects served here, because a host name
+ * belongs to the namespace that used it first.
+ */
 export function wantedOf(askers: readonly Asker[]): { wanted: Wanted[]; refused: Refused[] } {
   const asking = askers.filter(isAsking);
   const owners = ownersOf(askers, new Set(asking.flatMap(({ entries }) => entries.flatMap(({ names }) => names))));

@@ -1,6 +1,7 @@
 /**
- * The addresses of Gateways. With a pool of addresses each Gateway has a Service of type LoadBalancer, which leads to ports of its own at
- * the proxies; the Service also records these ports. Without a pool all Gateways share the ports of the nodes. Pure.
+ * The addresses of Gateways. With an address pool, each Gateway has a LoadBalancer Service that points to dedicated
+ * ports on the proxies, and the Service also records those ports. Without a pool, all Gateways share the nodes' ports.
+ * Pure.
  * Read next: keeper.ts, which writes what is planned here.
  */
 import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
@@ -18,7 +19,7 @@ const MANAGER_LABEL = 'endpointslice.kubernetes.io/managed-by';
 const MANAGER = 'gateway.kontiki';
 /** A Node's annotation with the ports that its proxy has open for Gateways. */
 export const OPEN_PORTS_ANNOTATION = 'kontiki/gateway-ports';
-/** These ports are below the node ports of Services, and below the ephemeral ports. */
+/** The range of proxy ports for Gateways. It is below the node ports of Services and below the ephemeral ports. */
 const PORTS = { first: 20_000, last: 27_999 };
 /** The most entries in `status.addresses`. */
 const ADDRESSES_MAX = 16;
@@ -35,7 +36,7 @@ export const serviceOf = (gateway: Gateway, services: readonly Service[]): Servi
       isOwnedBy(service, gateway),
   );
 
-/** The port at which the proxies take the clients of a port of the Service. */
+/** Returns the proxy port that receives the clients of a Service port. */
 export function proxyPortOf(service: Service | undefined, port: number, transport = 'TCP'): number | undefined {
   const target = service?.spec?.ports?.find(
     ({ port: number, protocol = 'TCP' }) => number === port && protocol === transport,
@@ -43,7 +44,7 @@ export function proxyPortOf(service: Service | undefined, port: number, transpor
   return typeof target === 'number' ? target : undefined;
 }
 
-/** Returns the Service that a Gateway should have, based on its present one; undefined if no port for Gateways is free. */
+/** Returns the Service that a Gateway should have, based on its current one; undefined if no Gateway port is free. */
 export function wantedService(gateway: Gateway, services: readonly Service[]): Service | undefined {
   const before = serviceOf(gateway, services);
   const taken = new Set(
@@ -115,7 +116,10 @@ function nameFor({ metadata: { namespace, name = '', uid = '' } }: Gateway, serv
   return /^[a-z][-a-z0-9]{0,62}$/.test(wanted) && !isTaken ? wanted : `gateway-${uid}`;
 }
 
-/** The endpoints are the nodes whose proxies have all ports of the Service open; of several nodes at one address the first is enough. */
+/**
+ * Returns the desired EndpointSlice. Its endpoints are the nodes whose proxies have all the Service's ports open; if
+ * several nodes share an address, only the first is listed.
+ */
 export function wantedSlice(
   service: Service,
   nodes: readonly Node[],

@@ -12,8 +12,8 @@ export interface Attachment {
 }
 
 /**
- * Returns one entry for each parent that is a Gateway of this controller, or a ListenerSet of one. `byParent` has their listeners, by `KIND
- * NAMESPACE/NAME`.
+ * Returns one attachment for each parent that is a Gateway of this controller or a ListenerSet of such a Gateway.
+ * `byParent` has their listeners, keyed by `KIND NAMESPACE/NAME`.
  */
 export function attach(
   route: AnyRoute,

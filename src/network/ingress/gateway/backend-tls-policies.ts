@@ -7,7 +7,9 @@ import { type BackendTlsPolicy, byAge, keyOf } from './objects.ts';
 
 export interface PolicyState {
   policy: BackendTlsPolicy;
-  /** Undefined if the policy is not valid: then the Pods get no requests. */
+  /**
+   * How to verify the Pods' certificates; undefined if the policy is invalid, in which case the Pods get no requests.
+   */
   trust?: Trust;
   refused?: Refusal;
   unresolved?: Refusal;

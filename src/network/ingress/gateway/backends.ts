@@ -1,4 +1,6 @@
-/** References of routes to Services → pools, or the reason why a reference cannot be used. Pure. */
+/**
+ * Resolves the Service references of routes to backend pools, or to the reason why a reference cannot be used. Pure.
+ */
 import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import { endpointsOf, protocolOf } from '../pools.ts';
 import type { Pool } from '../route.ts';
@@ -10,18 +12,18 @@ import { type AnyRoute, type BackendReference, GROUP } from './objects.ts';
 export interface Backends {
   /** Returns the id of the pool, or '' if the reference cannot be used; `refuse` is called with the reason. */
   poolFor(reference: BackendReference, of: Asking): string;
-  /** The pools that were asked for since the last call, and the Services that were looked up. Each pool must be released later. */
+  /** Returns the pools requested and the Services looked up since the last call. Each pool must be released later. */
   taken(): { pools: string[]; services: Set<string> };
   poolAt(id: string): Pool | undefined;
-  /** Returns whether the pool is now unused. */
+  /** Releases one use of a pool. Returns true if the pool is now unused. */
   release(id: string): boolean;
-  /** The Pods of a Service, `NAMESPACE/NAME`, have changed. Returns the ids of its pools. */
+  /** Refreshes the pools of a Service (`NAMESPACE/NAME`) whose Pods have changed, and returns their ids. */
   refresh(service: string): string[];
 }
 
 export interface Asking {
   route: AnyRoute;
-  /** `NAMESPACE/NAME` of the Gateway: the status of a policy lists each Gateway that uses it. */
+  /** The `NAMESPACE/NAME` of the Gateway. It is needed because a policy's status lists each Gateway that uses it. */
   gateway: string;
   refuse: (refusal: Refusal) => void;
 }
@@ -30,7 +32,7 @@ interface Kept {
   pool: Pool;
   service: string;
   port: ServicePort;
-  /** The number of routes that lead to it. */
+  /** The number of routes that use the pool. */
   uses: number;
 }
 
@@ -104,7 +106,7 @@ export function createBackends(
     const slices = facts.slices(namespace, name);
     const base = { name: `${name}:${port.port}`, endpoints: endpointsOf(slices, port) };
     const id = `${namespace}/${name}:${port.port}`;
-    // What they forward is not read, so that a protocol and a policy mean nothing to them.
+    // Other kinds of route forward bytes without reading them, so the protocol and TLS policy do not apply.
     if (route.kind !== 'HTTPRoute' && route.kind !== 'GRPCRoute')
       return { id: `${id}/${route.kind}`, pool: { ...base, protocol: 'http' } };
     const protocol = route.kind === 'GRPCRoute' ? 'h2c' : protocolOf(port);

@@ -1,4 +1,4 @@
-/** The input for the table of Gateways, and the forms of what is reported about its parts. */
+/** The inputs for the Gateways' routing table, and the types for reporting on its parts. */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Services } from '../pools.ts';
 import type {
@@ -19,7 +19,7 @@ export interface GatewayFacts extends Services {
   httpRoutes: readonly HttpRoute[];
   grpcRoutes: readonly GrpcRoute[];
   tlsRoutes: readonly TlsRoute[];
-  /** Absent where their definitions are. */
+  /** The ListenerSets. This field and the next two are absent if their CustomResourceDefinitions are not installed. */
   listenerSets?: readonly ListenerSet[];
   tcpRoutes?: readonly TcpRoute[];
   udpRoutes?: readonly UdpRoute[];
@@ -27,15 +27,18 @@ export interface GatewayFacts extends Services {
   policies: readonly BackendTlsPolicy[];
   namespaceLabels: (namespace: string) => Record<string, string> | undefined;
   secret: (namespace: string, name: string) => Secret | undefined;
-  /** Why the newest certificate in a Secret cannot be used; `secret` then has the last one that could. */
+  /**
+   * Returns the reason why the newest certificate in a Secret cannot be used. `secret` then returns the last usable
+   * one.
+   */
   spoiled?: (namespace: string, name: string) => string | undefined;
   configMap: (namespace: string, name: string) => ConfigMap | undefined;
   placeOf: (gateway: Gateway) => Place;
 }
 
-/** Where the proxies take the clients of a Gateway. */
+/** The ports on which the proxies accept a Gateway's clients. */
 export interface Place {
-  /** Gateways without an address of their own share the ports of the nodes, and are told apart by host. */
+  /** True for a Gateway without its own address. Such Gateways share the nodes' ports and are distinguished by host. */
   isShared: boolean;
   /** Returns the port of the proxies for a port that clients use; undefined if it is not known yet. */
   proxyPort: (port: number, protocol?: 'UDP') => number | undefined;
@@ -43,7 +46,7 @@ export interface Place {
   problemOf: (proxyPort: number) => string | undefined;
 }
 
-/** Why something is not as it was asked for: the reason and the message for a condition. */
+/** The reason and message of a condition that reports why something could not be done as requested. */
 export interface Refusal {
   reason: string;
   message: string;

@@ -3,13 +3,16 @@ import { type Backend, type Cors, type Handling, type HeaderChange, type PathCha
 import type { BackendReference, Filter, HeaderModifier, PathModifier, RouteRule } from './objects.ts';
 
 interface Filtering {
-  /** The path of a prefix match, without its last slash. */
+  /** The path of a prefix match, without its trailing slash. */
   prefix: string;
-  /** Returns the pool for copies of requests; '' if the reference cannot be used. */
+  /** Returns the pool for mirrored requests; '' if the reference cannot be used. */
   mirrorTo: (reference: BackendReference) => string;
 }
 
-/** Returns what is not supported of a rule; undefined if there is nothing. Such a rule is not served in part: it answers 500. */
+/**
+ * Describes what a rule uses that is not supported; undefined if everything is. Such a rule is never served partially:
+ * it responds with 500.
+ */
 export function unsupportedIn({ filters = [], backendRefs = [] }: RouteRule<unknown>): string | undefined {
   const extension = filters.find(({ type }) => type === 'ExtensionRef')?.extensionRef;
   if (extension !== undefined) return `there are no filters of kind ${extension.kind} here (${extension.name})`;
@@ -99,9 +102,9 @@ function corsOf(cors: NonNullable<Filter['cors']>): Cors {
 }
 
 const UNITS_MS: Readonly<Record<string, number>> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
-/** `0s` switches a limit off. This is the longest time that a timer can wait. */
+/** The timeout used when `0s` disables a limit. It is the longest time that a timer can wait. */
 const UNLIMITED_MS = 2 ** 31 - 1;
-/** The proxy's default limit for the silence of a Pod. */
+/** The proxy's default limit on how long a Pod may send nothing. */
 const PAUSE_MS_DEFAULT = 60_000;
 
 /** Reads a duration such as `1h30m` or `500ms`. */
@@ -122,7 +125,7 @@ function timeoutsOf({ timeouts }: RouteRule<unknown>): Handling {
   return {
     ...(requestMs === undefined || requestMs === 0 ? {} : { requestTimeoutMs: requestMs }),
     ...(tryMs === undefined || tryMs === 0 ? {} : { tryTimeoutMs: tryMs }),
-    // A Pod may be silent for as long as the timeouts of the rule allow.
+    // Raise the read timeout, so that a Pod may send nothing for as long as the rule's timeouts allow.
     ...(isAsked && longestMs > PAUSE_MS_DEFAULT ? { readTimeoutMs: longestMs } : {}),
   };
 }

@@ -1,9 +1,10 @@
 /**
- * Gateway API: Gateways with their routes → listeners, routes and pools for the proxy of this node. While no Gateway belongs to this
- * controller, only GatewayClasses and Gateways are watched.
- * Owns: when the Gateways' part of the table is made.
+ * Gateway API: turns Gateways and their routes into listeners, routes and pools for this node's proxy. While no Gateway
+ * belongs to this controller, only GatewayClasses and Gateways are watched.
+ * Owns: when the Gateways' part of the routing table is built.
  * Imports: std, ports, api, the node's cache and a Client. Never: sockets.
- * Read next: object-cache.ts (what is watched), table.ts (the pure part), addresses.ts, keeper.ts (status and Services).
+ * Read next: object-cache.ts (what is watched), table.ts (the pure part), addresses.ts, keeper.ts (status and
+ * Services).
  */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -35,16 +36,16 @@ const PRIVILEGED = { below: 1024, more: 10_000 };
 export interface Gateways {
   start(): void;
   stop(): void;
-  /** Whether the Gateways are known yet. */
+  /** Returns true once the Gateways have been listed. */
   isKnown(): boolean;
-  /** All objects that serve hosts. */
+  /** Returns all Gateway API objects that serve hosts, as certificate requesters. */
   askers(): Asker[];
   /**
-   * Brings their part of the table up to date in the ledger. `ports` are those of Ingresses on this node, as `HTTP,HTTPS`. Returns false if no
-   * Gateway belongs to this controller.
+   * Updates the Gateways' part of the routing table in the ledger. `ports` are this node's Ingress ports, as
+   * `HTTP,HTTPS`. Returns false if no Gateway belongs to this controller.
    */
   advance(ports: string | undefined): Promise<boolean>;
-  /** Takes the reason for each port of the proxy that is not open, by port. */
+  /** Records why each proxy port that is not open could not be opened, keyed by port. */
   noteListeners(problems: Readonly<Record<string, string>>): void;
 }
 
@@ -61,7 +62,7 @@ export function createGateways(options: {
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
   secrets: Informer<MetadataOnly>;
-  /** Called when the table may have to be made again. */
+  /** Called when the table may have to be rebuilt. */
   changed: () => void;
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
 }): Gateways {
@@ -70,7 +71,7 @@ export function createGateways(options: {
   const readConfigMaps = createObjectReader<ConfigMap>(client, CONFIG_MAPS);
   let table: GatewayTable | undefined;
   let madeFor: string | undefined;
-  /** Whether the table must be recreated: something else than routes and Services has changed. */
+  /** True if the table must be rebuilt, because something other than routes and Services has changed. */
   let isOutdated = true;
   const due = { routes: new Map<string, { route: AnyRoute; isGone: boolean }>(), services: new Map<string, boolean>() };
   const changed = (): void => {
@@ -87,12 +88,12 @@ export function createGateways(options: {
     changed,
     onRoute: routeChanged,
     onNamespace(name) {
-      // Gateways may select the namespaces whose ListenerSets they take.
+      // Gateways may select by label the namespaces whose ListenerSets they accept.
       if (stock.listenerSets().some(({ metadata }) => metadata.namespace === name)) changed();
       for (const route of stock.routes()) if (route.metadata.namespace === name) routeChanged(route, false);
     },
     onStatus(object) {
-      // Before there is a table, it is unknown which Gateways there are.
+      // Until there is a table, the set of Gateways is unknown.
       if (table !== undefined) keeper.keep(table, (object.kind ?? '') in ROUTES ? [object as AnyRoute] : []);
     },
     onConfigMap(key) {
@@ -100,7 +101,7 @@ export function createGateways(options: {
     },
   });
   const keeper = createGatewayKeeper({ ...options, stock });
-  /** Undefined while the Gateways are not known yet. */
+  /** This controller's Gateways; undefined until they have been listed. */
   let known: Gateway[] | undefined;
   let removals: (() => void)[] = [];
 
@@ -119,7 +120,7 @@ export function createGateways(options: {
     due.services.clear();
     const found = stock.gateways();
     if (found === undefined) {
-      // Some kinds are being listed again. Until they are known, what was served is served.
+      // Some kinds are being relisted. Until that finishes, the previous table stays in use.
       isOutdated = true;
       return;
     }
@@ -135,7 +136,7 @@ export function createGateways(options: {
     const listenerSets = stock.listenerSets();
     const wanted = [...known, ...listenerSets].flatMap(secretsOf);
     await readSecrets.read(wanted);
-    // One that cannot be decrypted is read again the next time.
+    // A Secret that could not be decrypted is read again next time.
     isOutdated ||= wanted.some((secret) => readSecrets.isDue(secret));
     await readConfigMaps.read([...policies.flatMap(configMapsOf), ...known.flatMap(authoritiesOf)]);
     table = gatewayTableOf({
@@ -162,7 +163,7 @@ export function createGateways(options: {
     openPorts.want([...table.held.listeners.values()].map(({ port }) => port));
   }
 
-  /** Takes over changes of routes and Services, which may be many, while the rest stays. */
+  /** Applies changes of routes and Services, which may be many, without rebuilding the rest of the table. */
   function changeTable(made: GatewayTable): void {
     const reported: AnyRoute[] = [];
     for (const { route, isGone } of due.routes.values()) {
@@ -237,7 +238,7 @@ function secretsOf({ metadata, spec }: Gateway | ListenerSet): string[] {
   return references.map(({ namespace = metadata.namespace, name }) => `${namespace}/${name}`);
 }
 
-/** The ConfigMaps with the authorities of clients. */
+/** Returns the ConfigMaps with the CA certificates for a Gateway's clients. */
 export function authoritiesOf({ metadata, spec }: Gateway): string[] {
   const { perPort = [], default: usual } = spec.tls?.frontend ?? {};
   const references = [usual, ...perPort.map(({ tls }) => tls)].flatMap(
@@ -250,7 +251,10 @@ function configMapsOf({ metadata, spec }: BackendTlsPolicy): string[] {
   return (spec.validation.caCertificateRefs ?? []).map(({ name }) => `${metadata.namespace}/${name}`);
 }
 
-/** Where the proxies take the clients of a Gateway. `ports` are those of Ingresses on this node, as `HTTP,HTTPS`. */
+/**
+ * Returns the ports on which the proxies accept a Gateway's clients. `ports` are this node's Ingress ports, as
+ * `HTTP,HTTPS`.
+ */
 function placeFor(
   gateway: Gateway,
   by: { ports: string | undefined; services: Informer<Service>; openPorts: OpenPorts; hasPool: boolean },
@@ -274,9 +278,9 @@ function placeFor(
 }
 
 interface OpenPorts {
-  /** Takes the ports of the newest table. */
+  /** Sets the ports that the newest table needs. */
   want(ports: readonly number[]): void;
-  /** Takes the reason for each port that is not open, by port. */
+  /** Records why each port that is not open could not be opened, keyed by port. */
   note(problems: Readonly<Record<string, string>>): void;
   /** Returns the reason why no node could open a port. */
   problemOf(port: number): string | undefined;

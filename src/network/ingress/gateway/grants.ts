@@ -7,7 +7,7 @@ export interface Referent {
   namespace: string;
 }
 
-/** Whether `from` may refer to `to`. The namespace of `to` decides, by its ReferenceGrants. */
+/** Returns true if `from` may refer to `to`, as decided by the ReferenceGrants in the namespace of `to`. */
 export type Grants = (from: Referent, to: Referent & { name: string }) => boolean;
 
 export function grantsOf(grants: readonly ReferenceGrant[]): Grants {

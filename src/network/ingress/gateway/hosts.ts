@@ -1,4 +1,7 @@
-/** Host names of listeners and routes: `shop.example`, `*.example` for any number of labels, '' for all. */
+/**
+ * Host patterns of listeners and routes: an exact name such as `shop.example`, `*.example` for any number of leading
+ * labels, or '' for all hosts.
+ */
 
 /** Returns the hosts that both patterns cover; undefined if there are none. */
 export function commonHost(a: string, b: string): string | undefined {

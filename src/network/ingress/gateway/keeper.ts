@@ -18,15 +18,18 @@ export interface GatewayKeeper {
   start(): void;
   stop(): void;
   /**
-   * Takes the newest table; undefined if no Gateway belongs to this controller. `routes` are those whose status may have
-   * changed.
+   * Sets the newest table, which is undefined if no Gateway belongs to this controller. `routes` are the routes whose
+   * status may have changed.
    */
   keep(made: GatewayTable | undefined, routes?: Iterable<AnyRoute>): void;
   /** Call this when Nodes, Services or classes may have changed. */
   look(): void;
 }
 
-/** The Gateway as if the listeners of its ListenerSets were its own: its Service has their ports. */
+/**
+ * Returns the Gateway with the listeners of its ListenerSets added to its own, because its Service must have their
+ * ports too.
+ */
 const withSets = ({ gateway, sets }: GatewayState): Gateway => ({
   ...gateway,
   spec: {
@@ -47,9 +50,12 @@ export function createGatewayKeeper(
 ): GatewayKeeper {
   const { clock, pool } = options;
   let made: GatewayTable | undefined;
-  /** Nothing is removed before this is true: there may be Gateways that this node has not seen yet. */
+  /**
+   * True once the Gateways have been listed. Nothing is removed before then, because there may be Gateways that this
+   * node has not seen yet.
+   */
   let isKnown = false;
-  /** By their names, so that a route is there once, in its newest form. */
+  /** The routes whose status is due, keyed by name so that each appears once in its newest version. */
   const due = new Map<string, AnyRoute>();
   let term: number | undefined;
   let leave: (() => void) | undefined;

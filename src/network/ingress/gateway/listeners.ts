@@ -1,4 +1,7 @@
-/** The listeners of Gateways: the routes and hosts that each takes, the conflicts between them, and their certificates. Pure. */
+/**
+ * The listeners of Gateways: the routes and hosts that each accepts, the conflicts between them, and their
+ * certificates. Pure.
+ */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
@@ -19,10 +22,10 @@ import {
 export type RouteKind = AnyRoute['kind'];
 
 export interface ListenerState {
-  /** `NAMESPACE/GATEWAY/LISTENER`. */
+  /** The listener's id, as `NAMESPACE/GATEWAY/LISTENER`. */
   id: string;
   gateway: Gateway;
-  /** The ListenerSet that it comes from, if it is not the Gateway's own. */
+  /** The ListenerSet that defines the listener, if it is not the Gateway's own. */
   set?: ListenerSet;
   listener: GatewayListener;
   /** The host in lower case; '' covers all hosts. */
@@ -31,15 +34,15 @@ export interface ListenerState {
   place: Place;
   /** The reason why the listener is not served. */
   refused?: Refusal;
-  /** The listener is refused because it conflicts with another listener of the Gateway. */
+  /** True if the listener is rejected because it conflicts with another listener of the Gateway. */
   isConflicted?: boolean;
   unresolved?: Refusal;
-  /** Names other TLS listeners that cover some of the same hosts. */
+  /** The names of other TLS listeners that cover some of the same hosts. */
   overlaps?: string;
   certificates: { secret: string; certificatePem: string; keyPem: string }[];
-  /** The authorities that the certificates of clients must come from. */
+  /** The CA certificates that must have issued the clients' certificates. */
   clientAuthoritiesPem?: string;
-  /** Clients are let in whatever certificate they have. */
+  /** If true, clients are accepted regardless of their certificate. */
   isInsecure?: boolean;
   /** The accepted routes, by kind and name. */
   routes: Set<string>;
@@ -52,22 +55,28 @@ const KINDS: Readonly<Record<string, readonly RouteKind[]>> = {
   TCP: ['TCPRoute'],
   UDP: ['UDPRoute'],
 };
-/** Protocols of one family can share a port: the host that a client names tells them apart. */
+/**
+ * Maps protocols to families. Protocols of one family can share a port, because the host name that a client sends
+ * distinguishes them.
+ */
 const FAMILIES: Readonly<Record<string, string>> = { HTTP: 'HTTP', HTTPS: 'TLS', TLS: 'TLS', TCP: 'TCP', UDP: 'UDP' };
 
 export function isServed(state: ListenerState): boolean {
   return state.refused === undefined && (!opensTls(state.listener) || state.certificates.length > 0);
 }
 
-/** Whether the proxies decrypt what clients send. */
+/** Returns true if the proxies terminate TLS for this listener. */
 export const opensTls = ({ protocol, tls }: GatewayListener): boolean =>
   protocol === 'HTTPS' || (protocol === 'TLS' && tls?.mode !== 'Passthrough');
 
-/** The port of the proxies for a listener. */
+/** Returns the proxy port of a listener. */
 export const proxyPortFor = ({ place, listener }: Pick<ListenerState, 'place' | 'listener'>): number | undefined =>
   place.proxyPort(listener.port, listener.protocol === 'UDP' ? 'UDP' : undefined);
 
-/** Returns why clients find the listener closed. A port that could not be opened stays in the table, since the proxy tries it again. */
+/**
+ * Returns the reason why the listener is closed to clients, if it is. A port that could not be opened stays in the
+ * table, because the proxy retries it.
+ */
 export function closedBy({ refused, place, listener }: ListenerState): Refusal | undefined {
   const port = proxyPortFor({ place, listener });
   const problem = refused === undefined && port !== undefined ? place.problemOf(port) : undefined;
@@ -76,7 +85,7 @@ export function closedBy({ refused, place, listener }: ListenerState): Refusal |
     : { reason: 'PortUnavailable', message: `port ${port} cannot be opened: ${problem}` };
 }
 
-/** `mayServe` tells whether the Gateway itself is valid. */
+/** Builds the states of all listeners. `mayServe` returns whether a Gateway itself is valid. */
 export function listenersOf(
   facts: GatewayFacts,
   grants: Grants,
@@ -108,7 +117,7 @@ export function listenersOf(
   });
 }
 
-/** The object that a listener is written in: its namespace and its rights count. */
+/** Returns the object that defines a listener, whose namespace and ReferenceGrants apply. */
 const ownerOf = ({ gateway, set }: ListenerState) => ({
   group: GROUP,
   kind: set === undefined ? 'Gateway' : 'ListenerSet',
@@ -130,13 +139,13 @@ export const setsOf = (gateway: Gateway, { listenerSets = [], namespaceLabels }:
     })
     .toSorted(byAge);
 
-/** Those that a Gateway does not admit. */
+/** Returns the ListenerSets that refer to a Gateway but are not admitted by it. */
 export const strangersOf = (gateway: Gateway, facts: GatewayFacts): ListenerSet[] => {
   const admitted = new Set(setsOf(gateway, facts));
   return (facts.listenerSets ?? []).filter((set) => isFor(set, gateway) && !admitted.has(set));
 };
 
-/** Whether something of a namespace may be attached. `own` is the namespace of what it is attached to. */
+/** Returns true if an object from `namespace` may attach. `own` is the namespace of the object that it attaches to. */
 export function isAdmitted(
   { from, selector }: { from: string; selector?: LabelSelector | undefined },
   own: string | undefined,
@@ -219,7 +228,7 @@ function resolveCertificates(
     state.unresolved = first;
 }
 
-/** What the Gateway says about the certificates of clients at the port of a listener. */
+/** Returns the Gateway's client certificate validation for a listener's port. */
 function validationFor({ gateway, listener }: ListenerState): ClientValidation['validation'] {
   const { frontend } = gateway.spec.tls ?? {};
   const { perPort = [], default: usual } = frontend ?? {};
@@ -249,7 +258,7 @@ function resolveClients(state: ListenerState, { configMap }: GatewayFacts, grant
   state.clientAuthoritiesPem = found.join('\n');
   if (found.length > 0) return;
   const message = `tls.frontend: no certificate of an authority can be used: ${problems[0]?.message ?? 'none is named'}`;
-  // Without one every client would be let in, or none.
+  // Without a usable CA certificate, either every client or none would be accepted.
   state.refused ??= { reason: 'NoValidCACertificate', message };
 }
 
@@ -258,8 +267,8 @@ function certificateOf(secret: Secret | undefined): ReturnType<typeof certificat
 }
 
 /**
- * A Gateway's own listeners have no precedence among themselves: all in a conflict are refused. Those of ListenerSets come
- * after them, the older set first.
+ * Rejects conflicting listeners. A Gateway's own listeners have no precedence among themselves, so all that conflict
+ * are rejected. The listeners of ListenerSets rank after them, the older set first.
  */
 function judgeConflicts(states: readonly ListenerState[]): void {
   const refuse = (state: ListenerState, conflict: Refusal | undefined): void => {
@@ -300,7 +309,7 @@ function conflictOf(state: ListenerState, others: readonly ListenerState[]): Ref
   );
 }
 
-/** A port of UDP has nothing to do with the same number of TCP. */
+/** Returns true for a UDP listener. A UDP port does not conflict with the TCP port of the same number. */
 const isUdp = ({ listener }: ListenerState): boolean => listener.protocol === 'UDP';
 
 function noteOverlaps(states: readonly ListenerState[]): void {
@@ -316,7 +325,7 @@ function noteOverlaps(states: readonly ListenerState[]): void {
   }
 }
 
-/** Where Gateways share addresses, the older one keeps its ports and hosts. */
+/** Returns why a listener is unavailable on shared addresses, where the older Gateway keeps its ports and hosts. */
 function unavailable(state: ListenerState, taken: readonly ListenerState[]): Refusal | undefined {
   const { place, listener, host } = state;
   if (!place.isShared) return undefined;
@@ -338,7 +347,9 @@ const KEY = /^-----BEGIN (?:[A-Z]+ )?PRIVATE KEY-----\r?\n([\sA-Za-z0-9+/=]+)---
 /** In DER every certificate and key is a sequence, which begins with this byte. */
 const SEQUENCE = 0x30;
 
-/** Reads certificates and keys from Secrets. Only the proxy, which loads them, checks whether they fit together. Pure. */
+/**
+ * Reads a certificate and key from a Secret's data. Only the proxy, which loads them, checks whether they match. Pure.
+ */
 export function certificateFrom(
   data: Readonly<Record<string, string>>,
 ): { certificatePem: string; keyPem: string } | { problem: string } {

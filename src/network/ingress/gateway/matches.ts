@@ -1,4 +1,4 @@
-/** The conditions that a rule sets for a request, and how exact they are: the most exact match takes the request. Pure. */
+/** The conditions that a rule sets for a request, and how specific they are. The most specific match wins. Pure. */
 import { pathOfRule } from '../path.ts';
 import type { Condition, PathMatch } from '../route.ts';
 import type { GrpcMatch, HttpMatch, ValueMatch } from './objects.ts';
@@ -11,7 +11,10 @@ export interface Match {
 }
 
 const EXACT = 2;
-/** The API does not define the precedence of a regular expression. It is written on purpose, so it is tried before a prefix. */
+/**
+ * The rank of a regular expression. The API does not define its precedence; it is a deliberate choice by the user, so
+ * it is tried before a prefix.
+ */
 const REGEX = 1;
 const PREFIX = 0;
 
@@ -33,7 +36,7 @@ export function httpMatch({ path, headers = [], queryParams = [], method }: Http
   return { path: { type: 'prefix', value: prefix }, conditions, rank: [PREFIX, prefix.length, 0, ...rest] };
 }
 
-/** The path of a gRPC request is `/SERVICE/METHOD`. */
+/** Converts a gRPC match. The path of a gRPC request is `/SERVICE/METHOD`. */
 export function grpcMatch({ method: wanted, headers = [] }: GrpcMatch): Match {
   const { type = 'Exact', service = '', method = '' } = wanted ?? {};
   const conditions = valuesOf('header', headers);
@@ -54,10 +57,16 @@ export function grpcMatch({ method: wanted, headers = [] }: GrpcMatch): Match {
   return match({ type: 'exact', value: `/${service}/${method}` }, EXACT);
 }
 
-/** The proxy matches patterns from the start of a text and ignores case; Gateway API compares the whole text, with its case. */
+/**
+ * Anchors a pattern and makes it case-sensitive. The proxy matches from the start of a text and ignores case, whereas
+ * Gateway API matches the whole text, case-sensitively.
+ */
 const whole = (pattern: string): string => `(?-i:${pattern})$`;
 
-/** If several entries have the same name, the first one counts. The names of headers ignore case. */
+/**
+ * Converts header or query matches. If several have the same name, the first one counts. Header names are
+ * case-insensitive.
+ */
 function valuesOf(of: 'header' | 'query', values: readonly ValueMatch[]): Condition[] {
   const found = new Map<string, Condition>();
   for (const { type = 'Exact', name, value } of values) {

@@ -1,6 +1,7 @@
 /**
- * The node's copies of the objects of Gateway API. GatewayClasses and Gateways are watched wherever their definitions exist, the other
- * kinds only while a Gateway belongs to this controller. Definitions may appear, change and disappear while the node runs.
+ * The node's cache of Gateway API objects. GatewayClasses and Gateways are watched whenever their
+ * CustomResourceDefinitions exist; the other kinds only while a Gateway belongs to this controller. The definitions may
+ * appear, change and disappear while the node runs.
  */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -48,10 +49,10 @@ export interface Stock {
   stop(): void;
   /** The GatewayClasses of this controller. */
   classes(): GatewayClass[];
-  /** The Gateways of these classes; undefined while they, or the objects that belong to them, are not all known yet. */
+  /** The Gateways of these classes; undefined until they and their related objects have all been listed. */
   gateways(): Gateway[] | undefined;
   listenerSets(): ListenerSet[];
-  /** Of all kinds. */
+  /** The routes of all kinds. */
   routes(): AnyRoute[];
   httpRoutes(): HttpRoute[];
   grpcRoutes(): GrpcRoute[];
@@ -70,9 +71,9 @@ export function createStock(options: {
   changed: () => void;
   /** Called with a route that is new, changed or deleted. */
   onRoute: (route: AnyRoute, isGone: boolean) => void;
-  /** Called when the labels of a namespace have changed: its routes may be admitted elsewhere then. */
+  /** Called when the labels of a namespace have changed, which may change where its routes are admitted. */
   onNamespace: (name: string) => void;
-  /** Called when an object has another status than before, and is the same otherwise. */
+  /** Called when only the status of an object has changed. */
   onStatus: (object: Gateway | ListenerSet | AnyRoute | BackendTlsPolicy) => void;
   /** Called with the NAMESPACE/NAME of a ConfigMap that changed. */
   onConfigMap: (key: string) => void;
@@ -152,7 +153,8 @@ export function createStock(options: {
     start() {
       definitions.onChange(look);
       definitions.start();
-      // A cluster without definitions sends no change, so `look` must also run once after the first list.
+      // A cluster without definitions sends no change event, so `reconcileWatches` must also run once after the first
+      // list.
       void definitions.synced().then(look);
     },
     stop() {
@@ -182,10 +184,10 @@ export function createStock(options: {
   };
 }
 
-/** Called with a change, and without one when all objects may have changed. */
+/** Called with a single change, or without an argument when all objects may have changed. */
 type Handler<T> = (one?: { type: ChangeType; now: T; before: T | undefined }) => void;
 
-/** Whether two forms of an object differ in nothing but their status. */
+/** Returns true if two versions of an object differ only in their status. */
 const isSameBut = ({ metadata: a }: KubeObject, { metadata: b }: KubeObject): boolean =>
   a?.generation !== undefined &&
   a.generation === b?.generation &&
@@ -195,14 +197,15 @@ const isSameBut = ({ metadata: a }: KubeObject, { metadata: b }: KubeObject): bo
 interface Follower<T> {
   readonly resource: ResourceRef;
   follow(isWanted: boolean): void;
-  /** Also true while nothing is watched. */
+  /** Returns true if the watch has synced, or if nothing is being watched. */
   isReady(): boolean;
   list(): T[];
   get(name: string): T | undefined;
 }
 
 function follower<T extends KubeObject>(cache: Cache, resource: ResourceRef, changed: Handler<T>): Follower<T> {
-  // This must run before anything starts: if the garbage collector were first, the cache would keep only metadata of this kind.
+  // Request the full objects before anything starts. If the garbage collector came first, the cache would keep only the
+  // metadata of this kind.
   let next = cache.whole<T>(resource);
   let running: Informer<T> | undefined;
   return {

@@ -1,4 +1,7 @@
-/** The kinds of Gateway API as its definitions give them, defaults filled in. Read next: gateway.ts. */
+/**
+ * The types of the Gateway API kinds as their CustomResourceDefinitions define them, with defaults filled in.
+ * Read next: gateway.ts.
+ */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 
@@ -22,7 +25,7 @@ export interface GatewayClass extends KubeObject {
   status?: { conditions?: Condition[]; supportedFeatures?: { name: string }[] };
 }
 
-/** `group`, `kind` and `namespace` have defaults that depend on where the reference stands. */
+/** A reference to an object. The defaults of `group`, `kind` and `namespace` depend on where the reference appears. */
 export interface Reference {
   group?: string;
   kind?: string;
@@ -84,7 +87,7 @@ export interface Gateway extends KubeObject {
   };
 }
 
-/** Further listeners of a Gateway, which others than its owner may write. */
+/** Additional listeners of a Gateway, which users other than its owner may define. */
 export interface ListenerSet extends KubeObject {
   metadata: ObjectMeta;
   spec: { parentRef: Reference; listeners: GatewayListener[] };
@@ -160,7 +163,7 @@ export interface RouteRule<Match> {
   filters?: Filter[];
   backendRefs?: BackendReference[];
   timeouts?: { request?: string; backendRequest?: string };
-  /** Only in the experimental definitions. */
+  /** The retry policy, which exists only in the experimental definitions. */
   retry?: { codes?: number[]; attempts?: number; backoff?: string };
 }
 
@@ -208,10 +211,13 @@ export interface BackendTlsPolicy extends KubeObject {
 
 export const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace ?? ''}/${metadata?.name ?? ''}`;
 
-/** `HTTPRoute default/web` */
+/** Formats a route's kind and key, as in `HTTPRoute default/web`. */
 export const nameOf = (route: AnyRoute): string => `${route.kind} ${keyOf(route)}`;
 
-/** Sorts older objects first, then by name: the older object wins, so a new one takes nothing from existing ones. */
+/**
+ * Sorts older objects first, then by name. The older object wins a conflict, so a new object never displaces existing
+ * ones.
+ */
 export function byAge(a: KubeObject, b: KubeObject): number {
   const [one, other] = [a, b].map((object) => `${object.metadata?.creationTimestamp ?? ''} ${keyOf(object)}`);
   return one === other ? 0 : (one ?? '') < (other ?? '') ? -1 : 1;

@@ -1,29 +1,33 @@
-/** Reads the Secrets and ConfigMaps that Ingresses and Gateways name, one by one, since a node needs few of those in a cluster. */
+/**
+ * Reads the Secrets and ConfigMaps that Ingresses and Gateways refer to, one by one, because a node needs only a few of
+ * the cluster's.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
 export interface ObjectReader<T> {
-  /** As `load`, and forgets all others. */
+  /** Like `load`, but also forgets all other objects. */
   read(wanted: Iterable<string>): Promise<void>;
   /**
-   * Reads the `wanted` objects (NAMESPACE/NAME) that are not known yet or have changed. One that cannot be decrypted stays as it was, or
-   * counts as missing, and is read again the next time. Throws the API's other errors except 404.
+   * Reads the `wanted` objects (NAMESPACE/NAME) that are not cached yet or have changed. An object that cannot be
+   * decrypted keeps its previous version or counts as missing, and is read again next time. Throws the API's other
+   * errors except 404.
    */
   load(wanted: Iterable<string>): Promise<void>;
   get(namespace: string, name: string): T | undefined;
-  /** Returns why the object is not in its newest form; undefined if it is. */
+  /** Returns the reason why an older version of the object is in use; undefined if the newest is. */
   spoiled(namespace: string, name: string): string | undefined;
   /** Whether the object has to be read again. */
   isDue(key: string): boolean;
-  /** An object has changed. Returns whether it was wanted. */
+  /** Marks an object as changed. Returns true if it is one of the wanted objects. */
   forget(key: string): boolean;
-  /** The object is no longer needed. */
+  /** Forgets an object that is no longer needed. */
   drop(key: string): void;
 }
 
-/** What is kept of an object: its newest form, or an earlier one and why that is better. */
+/** The cached version of an object: its newest version, or an earlier one with the reason for keeping it. */
 export interface Kept<T> {
   object: T;
   why?: string;
@@ -34,10 +38,10 @@ export function createObjectReader<T extends KubeObject>(
   resource: ResourceRef,
   choose: (now: T, before: T | undefined) => Kept<T> = (object) => ({ object }),
 ): ObjectReader<T> {
-  /** `object` is undefined for one that does not exist. */
+  /** The cached objects. `object` is undefined for an object that does not exist. */
   const known = new Map<string, Partial<Kept<T>> & { isStale: boolean }>();
   let reading: string | undefined;
-  /** The object changed while it was read: the answer may be older than the change. */
+  /** True if the object changed while it was being read, so that the response may be outdated. */
   let isOvertaken = false;
 
   async function readOne(key: string): Promise<void> {
@@ -50,7 +54,7 @@ export function createObjectReader<T extends KubeObject>(
       known.set(key, { ...choose(now, before?.object), isStale: isOvertaken });
     } catch (error) {
       if (isApiError(error, 'NotFound')) known.set(key, { isStale: isOvertaken });
-      // The objects of others must be served nevertheless.
+      // An object that cannot be decrypted must not prevent the other objects from being served.
       else if (!isApiError(error, 'InternalError')) throw error;
       else if (before?.object !== undefined)
         known.set(key, { ...before, isStale: true, why: 'cannot be decrypted, and is used as it was before' });

@@ -1,4 +1,4 @@
-/** Routes with the listeners that accept them → the routes of the table, sorted by precedence. Pure. */
+/** Turns Gateway routes, and the listeners that accept them, into routes of the table, sorted by precedence. Pure. */
 import { tryRegexp } from '#src/base/re2.ts';
 import { sorted } from '../parts.ts';
 import type { Backend, Handling, Route } from '../route.ts';
@@ -36,7 +36,7 @@ export function rulesOf(route: AnyRoute, attachments: readonly Attachment[], bac
     ...new Set(attachments.flatMap(({ listeners }) => listeners.map(({ state }) => keyOf(state.gateway)))),
   ];
   for (const [i, rule] of (route.spec.rules ?? []).entries()) {
-    // References are also checked for routes that no Gateway accepts, since their status reports it.
+    // References are checked even for routes that no Gateway accepts, because their status reports the result.
     const asked = (gateways.length === 0 ? [''] : gateways).map((gateway) => {
       const asking: Asking = { route, gateway, refuse };
       return [gateway, partsOf(rule, asking, backends)] as const;
@@ -121,7 +121,7 @@ function draftsOf(
           path: match.path,
           handling,
           ...(match.conditions.length === 0 ? {} : { conditions: match.conditions }),
-          // An unsupported filter may protect something, so the rule answers no request without it.
+          // An unsupported filter may be protecting something, so the rule forwards no request without it.
           backends: isBroken ? [] : backends,
         },
       }));
@@ -131,8 +131,8 @@ function draftsOf(
 const RANK_MAX = 99_999;
 
 /**
- * Returns the key of the draft with this place among those of its route: the most exact match comes first, then the older route, then the
- * earlier rule. The matcher tells hosts apart.
+ * Returns the sort key of a route's `i`th draft: the most specific match comes first, then the older route, then the
+ * earlier rule. Hosts are handled separately by the matcher.
  */
 export function rankOf({ rank, of }: Draft, i: number): string {
   const exactness = rank.map((one) => sorted(RANK_MAX - Math.min(one, RANK_MAX))).join('');

@@ -23,7 +23,10 @@ export async function dropServices(gateways: readonly Gateway[], ground: Ground)
 
 const slicesOf = ({ metadata }: Service, { slices }: Ground): EndpointSlice[] =>
   slices.byIndex('service', `${metadata.namespace}/${metadata.name}`);
-/** Other controllers label their Services in the same way, so the EndpointSlice shows who owns a Service. */
+/**
+ * Returns true if this controller owns a Service. Other controllers label their Services in the same way, so ownership
+ * is read from the EndpointSlice.
+ */
 const isOurs = (service: Service, ground: Ground): boolean => slicesOf(service, ground).some(isOurSlice);
 
 export async function keepService(gateway: Gateway, ground: Ground): Promise<void> {

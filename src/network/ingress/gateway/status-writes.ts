@@ -1,4 +1,7 @@
-/** Writes the status of GatewayClasses, Gateways, routes and policies. Read next: status.ts, which says what it is. */
+/**
+ * Writes the status of GatewayClasses, Gateways, routes and policies.
+ * Read next: status.ts, which builds each status.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { pooledAddressing, serviceOf, sharedAddressing } from './addresses.ts';
@@ -19,7 +22,7 @@ const BUNDLE_ANNOTATION = 'gateway.networking.k8s.io/bundle-version';
 /** This finalizer keeps a GatewayClass while Gateways use it. */
 const FINALIZER = 'gateway-exists-finalizer.gateway.networking.k8s.io';
 
-/** Writes the status of GatewayClasses, Gateways, routes and policies. */
+/** Writes the status and the finalizer of GatewayClasses. */
 export async function writeClassStatuses(made: GatewayTable | undefined, ground: Ground): Promise<void> {
   const { client, stock, pool, now, term } = ground;
   const classes = stock.classes();
@@ -37,14 +40,14 @@ export async function writeClassStatuses(made: GatewayTable | undefined, ground:
   }
 }
 
-/** Writes the status of Gateways and policies, and of these routes. */
+/** Writes the status of Gateways and policies, and of the routes in `due`. */
 export async function writeObjectStatuses(
   made: GatewayTable,
   due: Map<string, AnyRoute>,
   ground: Ground,
 ): Promise<void> {
   const { stock, now } = ground;
-  // The status may have changed since the table was made, which needs only the rest.
+  // Use the newest objects, because a status change does not rebuild the table.
   const newest = new Map(stock.gateways()?.map((gateway) => [keyOf(gateway), gateway]));
   const sets = new Map(stock.listenerSets().map((set) => [keyOf(set), set]));
   for (const state of made.gateways) {

@@ -24,15 +24,15 @@ const OF_GATEWAY = new Set(['Accepted', 'Programmed', 'ResolvedRefs', 'InsecureF
 const OF_LISTENER = new Set(['Accepted', 'Programmed', 'ResolvedRefs', 'Conflicted', 'OverlappingTLSConfig']);
 const OF_ROUTE = new Set(['Accepted', 'ResolvedRefs', 'PartiallyInvalid']);
 const OF_POLICY = new Set(['Accepted', 'ResolvedRefs']);
-/** The most entries in `status.ancestors` of a policy, those of all controllers together. */
+/** The maximum number of entries in a policy's `status.ancestors`, across all controllers. */
 const ANCESTORS_MAX = 16;
 
 /** The addresses of a Gateway. */
 export interface Addressing {
   addresses: GatewayAddress[];
-  /** The reason why the Gateway has no address, or another one than it asked for. */
+  /** The reason why the Gateway has no address, or a different one than it requested. */
   problem?: Refusal;
-  /** What else clients must know. */
+  /** Additional information for clients, such as non-default ports. */
   note?: string;
 }
 
@@ -119,7 +119,7 @@ function setProblem({ isAdmitted, listeners }: SetState, ofGateway: Refusal | un
   return { reason: 'ListenersNotValid', message: listeners.map((one) => closedBy(one)?.message).join('; ') };
 }
 
-/** `ofGateway`: why the whole Gateway is refused. */
+/** Builds the status of a ListenerSet. `ofGateway` is the reason why its whole Gateway is rejected, if it is. */
 export function setStatus(
   state: SetState,
   ofGateway: Refusal | undefined,
@@ -176,7 +176,10 @@ function listenerStatus(
   };
 }
 
-/** `state` is undefined for a route without a Gateway of this controller; its earlier status must be removed. */
+/**
+ * Builds a route's status entries. `state` is undefined for a route without a Gateway of this controller, whose earlier
+ * status must be removed.
+ */
 export function routeStatus(route: AnyRoute, state: RouteState | undefined, now: string): RouteStatusEntry[] {
   const before = route.status?.parents ?? [];
   const moment = { generation: route.metadata.generation ?? 1, now, own: OF_ROUTE };
@@ -235,27 +238,30 @@ export function policyStatus(
 /** A condition without its generation and time, which are the same for all conditions of an object. */
 type Said = Pick<Condition, 'type' | 'status' | 'reason' | 'message'>;
 
-/** Builds the conditions of an object: those of other controllers stay, and a transition time changes only with the status. Pure. */
+/** Builds a condition with the status True. */
 const yes = (type: string, reason = type, message = ''): Said => ({ type, status: 'True', reason, message });
 const no = (type: string, { reason, message }: Refusal): Said => ({ type, status: 'False', reason, message });
-/** The condition is true unless there is a refusal. */
+/** Builds a condition that is true unless there is a rejection. */
 const unless = (type: string, refusal: Refusal | undefined): Said =>
   refusal === undefined ? yes(type) : no(type, refusal);
 
 interface Moment {
   /** The generation of the object that the conditions describe. */
   generation: number;
-  /** The time in the form of RFC 3339. */
+  /** The current time in RFC 3339 format. */
   now: string;
 }
 
-/** `own` has all condition types that this controller sets; those that are not in `said` are removed. */
+/**
+ * Builds the conditions of an object. Those of other controllers are kept, and a transition time changes only with the
+ * status. `own` has all condition types that this controller sets; those that are not in `said` are removed. Pure.
+ */
 function conditionsOf(
   before: readonly Condition[] | undefined,
   said: readonly Said[],
   { generation, now, own }: Moment & { own: ReadonlySet<string> },
 ): Condition[] {
-  // Another node has already judged a newer generation of the object.
+  // Another node has already reported on a newer generation of the object.
   if (before?.some(({ type, observedGeneration = 0 }) => own.has(type) && observedGeneration > generation) === true)
     return [...before];
   const mine = said.map((one): Condition => {

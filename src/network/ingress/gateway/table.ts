@@ -1,5 +1,6 @@
 /**
- * Gateways and their routes → their part of the table that proxies use, and the findings about each object. Pure.
+ * Turns Gateways and their routes into their part of the proxies' routing table, and into findings about each object.
+ * Pure.
  * Read next: listeners.ts, rules.ts; ../route.ts (the result), status.ts (how the findings are reported).
  */
 import { nothingHeld, sorted, tableIn, type Held, type Kind } from '../parts.ts';
@@ -18,14 +19,14 @@ export interface GatewayState {
   /** The reason why no listener of the Gateway is served. */
   refused?: Refusal;
   unresolved?: Refusal;
-  /** Its own. */
+  /** The Gateway's own listeners. */
   listeners: ListenerState[];
   sets: SetState[];
 }
 
 export interface SetState {
   set: ListenerSet;
-  /** Whether the Gateway takes listeners of its namespace. */
+  /** True if the Gateway accepts listeners from the ListenerSet's namespace. */
   isAdmitted: boolean;
   listeners: ListenerState[];
 }
@@ -36,36 +37,42 @@ export interface RouteState extends Pick<Ruled, 'unresolved' | 'dropped'> {
 }
 
 export interface GatewayTable {
-  /** Their part of the table. */
+  /** The Gateways' part of the routing table, indexed by key. */
   held: Held;
-  /** The same as a whole, recreated each time. */
+  /** The same content as a plain table, rebuilt on each access. */
   readonly part: Required<Table>;
   gateways: GatewayState[];
   /** The routes that name a Gateway of this controller, the oldest first unless they were changed later. */
   readonly routes: RouteState[];
   policies: readonly PolicyState[];
   stateOf(route: AnyRoute): RouteState | undefined;
-  /** Takes a route as it is now, or takes it away. */
+  /** Adds or updates a route, or removes it if `isGone` is true. */
   change(route: AnyRoute, isGone: boolean): void;
-  /** A Service, `NAMESPACE/NAME`, has changed, or only its Pods have. Returns the routes that lead to it, if they had to be recreated. */
+  /**
+   * Applies a change of a Service (`NAMESPACE/NAME`), or only of its Pods. Returns the routes that refer to it, if they
+   * had to be rebuilt.
+   */
   changeService(service: string, isOnlyPods: boolean): AnyRoute[];
-  /** Whether a route leads to this Service, or wants to. */
+  /** Returns true if a route refers to this Service, whether or not it exists. */
   isUsed(service: string): boolean;
   /** The parts of the table that have changed since the last call, by kind and key. */
   news(): [kind: Kind, key: string][];
 }
 
-/** The most certificates between that of a client and that of its authority. */
+/** The maximum number of intermediate certificates between a client's certificate and its CA. */
 const CLIENT_DEPTH_MAX = 10;
 
 interface Kept extends RouteState {
-  /** The keys of its routes in the table. */
+  /** The keys of this route's entries in the table. */
   keys: readonly string[];
   pools: readonly string[];
   services: ReadonlySet<string>;
 }
 
-/** The result can take changes of routes and Services; after any other change the table must be recreated. */
+/**
+ * Builds the Gateways' table. Changes of routes and Services can be applied to it incrementally; after any other change
+ * it must be rebuilt.
+ */
 export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
   const grants = grantsOf(facts.grants);
   const policies = policiesOf(facts);
@@ -81,7 +88,7 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
   for (const { set, isAdmitted } of sets) if (!isAdmitted) byParent.set(`ListenerSet ${keyOf(set)}`, []);
   const backends = createBackends(facts, { grants, policies });
   const routes = new Map<string, Kept>();
-  /** The names of the routes that lead to a Service, whether it exists or not. */
+  /** The names of the routes that refer to each Service, whether or not the Service exists. */
   const users = new Map<string, Set<string>>();
   let news: [kind: Kind, key: string][] = [];
 
@@ -168,7 +175,7 @@ export function gatewayTableOf(facts: GatewayFacts): GatewayTable {
         return [];
       }
       const those = [...(users.get(service) ?? [])].flatMap((name) => routes.get(name)?.route ?? []);
-      // All are dropped first, so that no pool with an old port stays.
+      // All routes are dropped first, so that no pool with an old port remains.
       for (const route of those) drop(route);
       for (const route of those) put(route);
       return those;

@@ -1,4 +1,7 @@
-/** How the leader's node writes what concerns Gateways: only what differs, and only while its term lasts. */
+/**
+ * Helpers for the leader's writes to Gateway API objects. They write only what differs, and only while the leader's
+ * term lasts.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -14,14 +17,16 @@ export interface Ground {
   nodes: Informer<Node>;
   services: Informer<Service>;
   slices: Informer<EndpointSlice>;
-  /** Addresses for load balancers; if it is empty, Gateways share the addresses of the nodes. */
+  /** The address pool for load balancers. If it is empty, Gateways share the nodes' addresses. */
   pool: readonly string[];
   term: number;
-  /** The time in the form of RFC 3339. */
+  /** The current time in RFC 3339 format. */
   now: string;
 }
 
-/** Ignores that an object was changed or deleted meanwhile: the watch will report that. */
+/**
+ * Runs a write, ignoring the error if the object was changed or deleted meanwhile, because the watch will report that.
+ */
 export async function unlessGone(change: () => Promise<unknown>): Promise<void> {
   try {
     await change();

@@ -1,7 +1,7 @@
 /**
- * The access log: the format of its lines, and its file. When the file is full it is moved to FILE.1 and started over.
- * Several processes may write to it: one of them moves it, and the others notice that within a second, as they do when
- * a tool of the user has moved it.
+ * The access log: its line format and its file. A full file is renamed to FILE.1 and a new one is started. Several
+ * processes may write to it. One of them rotates it and the others notice within a second, as they do when a user's
+ * tool has rotated it.
  */
 import { closeSync, fstatSync, openSync, renameSync, statSync, writeSync } from 'node:fs';
 import { rotateLog } from '#src/base/rotate-log.js';
@@ -11,11 +11,11 @@ import type { Passed } from './passthrough.ts';
 
 export interface LogFile {
   write(bytes: Uint8Array): void;
-  /** Called every second. */
+  /** Checks whether the file must be rotated or reopened. Called every second. */
   check(): void;
 }
 
-/** `bytesMax` is undefined if another process moves the file. Faults: those of openSync. */
+/** Opens the access log. `bytesMax` is undefined if another process rotates the file. Faults: those of openSync. */
 export function openLogFile(path: string, bytesMax: number | undefined): LogFile {
   let file = openSync(path, 'a', 0o600);
 
@@ -25,12 +25,15 @@ export function openLogFile(path: string, bytesMax: number | undefined): LogFile
     file = next;
   }
 
-  /** A full disk costs lines of the log, not requests; the node itself reports that it is full. */
+  /**
+   * Runs a file operation and ignores errors. A full disk should lose log lines, not requests, and the node itself
+   * reports that it is full.
+   */
   function tried(change: () => void): void {
     try {
       change();
     } catch {
-      // As above.
+      // The error is ignored on purpose; see above.
     }
   }
 
@@ -98,7 +101,7 @@ export function lineOf(note: Note, nowMs: number): string {
   );
 }
 
-/** The line of a connection that was forwarded: of TLS only the server name is known, of TCP nothing. */
+/** Formats the log line of a passed-through connection. For TLS only the server name is known, and for TCP nothing. */
 export function passedLineOf(passed: Passed, nowMs: number): string {
   const { protocol = 'TLS', address, serverName, port, status, bytesOut, durationMs, route, endpoint, why } = passed;
   const name = clean(serverName).replaceAll(' ', '_') || '-';

@@ -1,4 +1,4 @@
-/** Answers that the proxy gives itself, without a Pod: a line of text, or a gRPC status for gRPC clients. */
+/** The responses that the proxy generates itself, without a Pod: a line of text, or a gRPC status for gRPC clients. */
 import type { IncomingHttpHeaders, OutgoingHttpHeaders } from 'node:http2';
 import { type Field, HeadFields } from '#src/network/ingress/head.ts';
 import { type Asker, field, type Request, valueOf } from './downstream.ts';
@@ -58,7 +58,7 @@ export function answerWith(
       field('grpc-status', String(code)),
       field('grpc-message', encodeURI(said)),
     ];
-    // gRPC calls an answer without a body "Trailers-Only".
+    // gRPC calls a response without a body "Trailers-Only".
     asker.begin({ status: 200, fields: new HeadFields([...extraHeaders, ...fields]), length: 0 });
     asker.end();
     return;
@@ -73,10 +73,10 @@ export function answerWith(
 const speaksGrpc = ({ fields = [] }: Partial<Request>): boolean =>
   /^application\/grpc(?:$|[+;])/i.test(valueOf({ fields }, 'content-type') ?? '');
 
-/** Only these fields may occur several times; Node accepts no list for others. */
+/** The only fields that may occur several times. Node accepts no list for other fields. */
 const REPEATED = new Set(['set-cookie', 'cookie']);
 
-/** Converts fields between HTTP/1 and the form of Node's HTTP/2. */
+/** Converts HTTP/1 fields into the header object of Node's HTTP/2 module. */
 export function headersOf(fields: readonly Field[], headers: OutgoingHttpHeaders = {}): OutgoingHttpHeaders {
   for (const { key, value } of fields) {
     const before = headers[key];

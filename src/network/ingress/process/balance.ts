@@ -7,13 +7,13 @@ import type { Affinity, Backend, Pool, Route } from '#src/network/ingress/route.
 import { field } from './downstream.ts';
 import { pace } from './pod-link.ts';
 
-/** The time for which a Pod is left out after it took no connection. Then one request tries it again. */
+/** How long a Pod is skipped after it failed to accept a connection. After that, one request tries it again. */
 const ABSENT_MS = 10_000;
 
 export interface Endpoint {
   host: string;
   port: number;
-  /** `HOST:PORT` */
+  /** The endpoint as `HOST:PORT`. */
   name: string;
 }
 
@@ -24,13 +24,13 @@ export interface Target {
 
 export interface Choice extends Target {
   backend: Backend;
-  /** The cookie that brings the client back to this Pod, if the client needs one. */
+  /** The affinity cookie that brings the client back to this Pod, if the client needs one. */
   cookie: { mark: string; path: string } | undefined;
 }
 
 interface Known extends Omit<Pool, 'endpoints'> {
   endpoints: readonly Endpoint[];
-  /** The endpoints by the values of their cookies; filled at the first client that has one. */
+  /** The endpoints, keyed by their affinity cookie value. It is filled when the first client with a cookie arrives. */
   marks: Map<string, Endpoint>;
   /** The index of the next endpoint. */
   turn: number;
@@ -38,35 +38,42 @@ interface Known extends Omit<Pool, 'endpoints'> {
 
 interface Share {
   backend: Backend;
-  /** Undefined if the reference leads nowhere. */
+  /** The backend's pool; undefined if its reference cannot be resolved. */
   pool: Known | undefined;
 }
 
 export interface Balancer {
   /**
-   * Returns undefined if no Pod is left, and 'broken' if the route, or the backend that was drawn, leads nowhere. `sticky` has the values
-   * of the client's cookies; `tried` has the names of the Pods that refused.
+   * Chooses a Pod for a request. Returns undefined if no Pod is left, and 'broken' if the route or the chosen backend
+   * cannot be resolved. `sticky` has the values of the client's affinity cookies; `tried` has the names of the Pods
+   * that refused the request.
    */
   choose(route: Route, sticky: readonly string[], tried: readonly string[]): Choice | 'broken' | undefined;
   /** Chooses any Pod of a pool. */
   any(pool: string): Target | undefined;
-  /** The Pod took no connection, or takes long to do so. It gets no requests for a while, unless no other Pod is left. */
+  /**
+   * Records that a Pod did not accept a connection, or is slow to. It gets no requests for a while, unless no other Pod
+   * is left.
+   */
   missed(endpoint: Endpoint): void;
-  /** Whether another Pod could take the request now: one that has not refused it, and is not left out. */
+  /** Returns true if another Pod could take the request now: one that has not refused it and is not being skipped. */
   hasOther(choice: Choice, tried: readonly string[]): boolean;
-  /** The Pod took a connection. */
+  /** Records that a Pod has accepted a connection. */
   met(endpoint: Endpoint): void;
-  /** Whether any Pod of the route is asked in HTTP/2. */
+  /** Returns true if any Pod of the route is reached over HTTP/2. */
   speaksHttp2(route: Route): boolean;
 }
 
-/** The names of Pods that took no connection, with the time until which they are left out. */
+/** The names of the Pods that failed to accept a connection, each with the time until which it is skipped. */
 export type Absences = Map<string, number>;
 
 /** The value of the cookie is a hash, so that it reveals no address in the cluster. */
 const markOf = ({ name }: Endpoint): string => createHash('sha256').update(name).digest('hex').slice(0, 32);
 
-/** `draw` returns a random number from 0 (included) to 1 (excluded). Balancers for later tables get the same `absences`. */
+/**
+ * Creates a balancer for one table. `draw` returns a random number in [0, 1). Balancers for later tables get the same
+ * `absences`.
+ */
 export function createBalancer(
   { pools, routes }: Pick<Held, 'pools' | 'routes'>,
   draw: () => number,
@@ -74,7 +81,7 @@ export function createBalancer(
 ): Balancer {
   const known = preparedPools(pools, draw);
   const shares = new Map<Route, readonly Share[]>();
-  /** The routes that lead from the same host to the same Services; made for the first client that gets a cookie. */
+  /** Groups of routes from the same host to the same Services, built when the first client gets a cookie. */
   let alike: Map<string, Route[]> | undefined;
   for (const [name, untilMs] of absences) if (untilMs < pace.nowMs) absences.delete(name);
 
@@ -113,7 +120,7 @@ export function createBalancer(
     const untilMs = absences.size === 0 ? undefined : absences.get(name);
     if (untilMs === undefined) return true;
     if (untilMs > pace.nowMs) return false;
-    // This request tries the Pod; others wait for the outcome with those that are there.
+    // This request probes the Pod, while other requests keep using the remaining Pods.
     absences.set(name, pace.nowMs + ABSENT_MS);
     return true;
   }
@@ -132,8 +139,8 @@ export function createBalancer(
   }
 
   /**
-   * The path of the cookie is that of the rule. If a rule for a shorter path leads to the same Service, it is that one, so that both rules
-   * have a cookie in common.
+   * Returns the path of the affinity cookie, which is normally the rule's path. If a rule for a shorter path leads to
+   * the same Service, that path is used, so that both rules share a cookie.
    */
   function cookiePathOf(route: Route): string {
     const placeOf = ({ host, listener = '', backends }: Route): string =>
@@ -178,7 +185,7 @@ export function createBalancer(
   };
 }
 
-/** Prepares a pool when it is first asked for: there may be thousands, and each change of the table makes a new balancer. */
+/** Prepares each pool on first use, because there may be thousands and every table change creates a new balancer. */
 function preparedPools(
   pools: Pick<ReadonlyMap<string, Pool>, 'get'>,
   draw: () => number,
@@ -198,7 +205,7 @@ function preparedPools(
   };
 }
 
-/** Builds the cookie by which a client comes back to its Pod. */
+/** Builds the affinity cookie that brings a client back to its Pod. */
 export function cookieOf(
   { cookie, maxAgeSeconds, sameSite, isSecure }: Affinity,
   { mark, path }: NonNullable<Choice['cookie']>,
@@ -212,7 +219,10 @@ export function cookieOf(
   );
 }
 
-/** The path of a rule as the path of a cookie. Of a regular expression only what comes before its first sign counts, in whole segments. */
+/**
+ * Converts a rule's path into a cookie path. Of a regular expression, only the whole segments before its first special
+ * character are used.
+ */
 function directoryOf({ path: { type, value } }: Route): string {
   if (type !== 'regex') return encodedPath(value).replace(/\/[^/]*;.*$/, '') || '/';
   const text = value.replaceAll(/^\^|\\(?=[./-])/g, '');

@@ -5,7 +5,10 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 
-/** A thread takes about 10 MB, and valid logins are remembered, so most of the time none is needed. */
+/**
+ * The idle time after which the thread exits. A thread uses about 10 MB and valid logins are cached, so most of the
+ * time none is needed.
+ */
 const IDLE_MS = 10_000;
 
 let worker: Worker | undefined;
@@ -13,7 +16,7 @@ let idleTimer: NodeJS.Timeout | undefined;
 /** Checks run one at a time. The caller bounds how many wait. */
 let lastCheck: Promise<unknown> = Promise.resolve();
 
-/** Rejects if the thread fails; the next check starts a new one. */
+/** Checks a password against a bcrypt hash. Rejects if the thread fails; the next check then starts a new one. */
 export function matchesBcrypt(password: string, hash: string): Promise<boolean> {
   const result = lastCheck.then(() => checkInWorker(password, hash));
   lastCheck = result.catch(stopWorker);

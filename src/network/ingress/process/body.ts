@@ -1,10 +1,10 @@
-/** Reads bodies of HTTP/1 up to their end, and writes them to the other side. */
+/** Reads HTTP/1 bodies up to their end, and writes them to the other side. */
 import type { Socket } from 'node:net';
 import type { Length } from '#src/network/ingress/head.ts';
 
-/** The longest line with the size of a chunk, including chunk extensions. */
+/** The maximum length of a chunk-size line, including chunk extensions. */
 const SIZE_LINE_BYTES_MAX = 256;
-/** The most bytes of trailers. They are dropped: a Pod might read them as fields of the head. */
+/** The maximum size of trailers. They are dropped, because a Pod might treat them as header fields. */
 const TRAILER_BYTES_MAX = 8192;
 const SIZE_LINE = /^([0-9A-Fa-f]{1,12})(?:;[\t -~]*)?\r$/;
 const TRAILER_LINE = /^(?:[!#$%&'*+.^_`|~0-9A-Za-z-]+:[\t -~\x80-\xff]*)?\r$/;
@@ -107,7 +107,7 @@ export function chunkOf(before: string, slice: Buffer): Buffer {
   return whole;
 }
 
-/** Writes a slice of a request's body to a Pod. Returns false if the Pod cannot take more now. */
+/** Writes a slice of a request body to a Pod. Returns false if the Pod's socket cannot accept more data now. */
 export function writeSlice(socket: Socket, slice: Buffer, isChunk: boolean): boolean {
   if (!isChunk) return socket.write(slice);
   if (slice.length <= JOINED_BYTES_MAX) return socket.write(chunkOf('', slice));

@@ -1,5 +1,5 @@
 /**
- * The certificates of the table, ready for use. Each is loaded once, since that takes long.
+ * The routing table's certificates, loaded for use. Each is loaded only once, because loading is slow.
  * Read next: ../match.ts (which one a client gets).
  */
 import { createHash, X509Certificate } from 'node:crypto';
@@ -18,27 +18,30 @@ export interface Ready {
 }
 
 export interface Certificates {
-  /** `name` is '' for a client that names no host. `isForIngresses` tells whether the port serves Ingresses. */
+  /**
+   * Returns the certificate for a client. `name` is '' if the client names no host. `isForIngresses` is true if the
+   * port serves Ingresses.
+   */
   certificateFor: (door: number, isForIngresses: boolean, name: string) => Ready | undefined;
-  /** For a listener of protocol TLS that decrypts what it forwards. */
+  /** Returns the certificate for a TLS listener that terminates TLS before forwarding. */
   certificateToOpen: (door: number, name: string) => Ready | undefined;
-  /** Whether any client is asked for a certificate. */
+  /** Returns true if any host requests client certificates. */
   asksAnybody: () => boolean;
   /** The CAs that a host's clients must present a certificate from; undefined if none is requested. */
   trustFor: (door: number, isForIngresses: boolean, name: string) => ClientTrust | undefined;
-  /** The context of the host's certificate, for clients that are asked for theirs. */
+  /** Returns the TLS context for a host that requests client certificates. */
   askingContext: (ready: Ready, trust: ClientTrust) => SecureContext;
-  /** Puts what is asked of clients in the place of what had the key. */
+  /** Sets the client certificate requirement with this key; undefined removes it. */
   putTrust(key: string, now: ClientTrust | undefined): void;
-  /** Puts a certificate in the place of the one that had its key. */
+  /** Sets the certificate with this key; undefined removes it. */
   put(key: string, now: Certificate | undefined): void;
-  /** Takes the listeners that there are from now on. */
+  /** Sets the current listeners. */
   serve(listeners: readonly Listener[]): void;
-  /** The reason why a certificate is not used, or not trusted by clients, by Secret. */
+  /** Returns why certificates are unusable or will not be trusted by clients, keyed by Secret. */
   problems(nowMs: number): Record<string, string>;
 }
 
-/** A certificate with its key, and the number of Ingresses and listeners that show it. */
+/** A loaded certificate with its key, and the number of Ingresses and listeners that use it. */
 interface Loaded extends Ready {
   mark: string;
   uses: number;
@@ -49,7 +52,7 @@ interface Loaded extends Ready {
 
 interface Usable extends Omit<Certificate, 'certificatePem' | 'keyPem'> {
   loaded: Loaded;
-  /** The hosts that it is shown for and does not name. */
+  /** The hosts for which the certificate is presented although it does not name them. */
   others: string[];
 }
 
@@ -91,7 +94,7 @@ export function createCertificates(): Certificates {
     put(key, now) {
       const before = all.get(key);
       const next = now && usableFrom(now);
-      // Thousands of Ingresses may show one certificate: of its text one copy is kept.
+      // Thousands of Ingresses may use one certificate, so only one copy of its text is kept.
       if (now !== undefined && next !== undefined && 'loaded' in next) {
         now.certificatePem = next.loaded.certificatePem;
         now.keyPem = next.loaded.keyPem;
@@ -139,7 +142,7 @@ export function createCertificates(): Certificates {
   };
 }
 
-/** Whether the certificate is shown where no other one fits. */
+/** Returns true if the certificate is presented when no other matches. */
 const isFallback = (one: Pick<Certificate, 'secret' | 'isDefault'> | undefined): boolean =>
   one?.secret === '' || one?.isDefault === true;
 
@@ -150,7 +153,10 @@ function load(certificatePem: string, keyPem: string, mark: string): Loaded {
   return { mark, uses: 0, context, certificatePem, keyPem, facts, held };
 }
 
-/** Returns the problem of a certificate that is shown all the same: a browser's warning tells its user more than a refused connection. */
+/**
+ * Returns the problem of a certificate that is presented anyway, because a browser warning tells the user more than a
+ * refused connection.
+ */
 function certificateDoubtOf({ loaded: { facts }, others }: Usable, nowMs: number): string | undefined {
   if (facts.validToDate.getTime() < nowMs) return `its certificate was valid until ${facts.validTo}`;
   return others.length === 0 ? undefined : `its certificate is not for ${others.join(', ')}`;

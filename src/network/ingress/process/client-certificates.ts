@@ -1,6 +1,7 @@
 /**
- * The certificates of clients: what the TLS handshake found out about them, and which requests may pass because of that. The host that a client
- * names in the handshake decides whether it is asked for one, so a request for another host on the same connection is sent back (421).
+ * Client certificates: what the TLS handshake established about them, and which requests may pass as a result. The host
+ * that a client names in the handshake decides whether a certificate is requested, so a request for another host on the
+ * same connection gets 421.
  */
 import type { TLSSocket } from 'node:tls';
 import type { ClientTrust, Handling } from '#src/network/ingress/route.ts';
@@ -8,7 +9,7 @@ import type { Reply } from './answers.ts';
 import { field, type KnownClient, type Origin, type Request } from './downstream.ts';
 import { redirectTo } from './redirects.ts';
 
-/** nginx writes the parts of a name in the reverse order (RFC 2253). */
+/** Formats a distinguished name with its parts in reverse order, as nginx does (RFC 2253). */
 const nameOf = (lines: string): string => lines.split('\n').toReversed().join(',');
 
 /** Reads the result of a handshake in which the client was asked for a certificate. */
@@ -30,7 +31,7 @@ export function knownClient(socket: TLSSocket, { id, depth = 1 }: ClientTrust): 
 function isDeeper(socket: TLSSocket, depth: number): boolean {
   let between = -1;
   let one = socket.getPeerCertificate(true);
-  // The issuer of the last one is itself.
+  // The last certificate of the chain is its own issuer.
   while (one.issuerCertificate !== undefined && one.issuerCertificate !== one && between <= depth) {
     between += 1;
     one = one.issuerCertificate;
@@ -38,7 +39,7 @@ function isDeeper(socket: TLSSocket, depth: number): boolean {
   return between > depth;
 }
 
-/** Returns the answer to a client that the route does not let pass. */
+/** Returns the response for a client that the route rejects; undefined if the client may pass. */
 export function clientRefusal({ clients }: Handling, { client }: Origin): Reply | undefined {
   if (clients === undefined) return undefined;
   if (client?.trust !== clients.trust) return client === undefined ? refuse(clients, 'without TLS') : { status: 421 };

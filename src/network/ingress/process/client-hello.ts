@@ -1,11 +1,11 @@
-/** The server name in the first message of a TLS client (RFC 8446 §4.1.2, RFC 6066 §3), read without opening the connection. Pure. */
+/** Reads the server name from a TLS ClientHello (RFC 8446 §4.1.2, RFC 6066 §3) without terminating TLS. Pure. */
 
 const HANDSHAKE_RECORD = 22;
 const CLIENT_HELLO = 1;
 const SERVER_NAME = 0;
 const RECORD_HEAD_BYTES = 5;
 const HELLO_HEAD_BYTES = 4;
-/** The length of version and random. */
+/** The length of the version and random fields. */
 const FIXED_BYTES = 34;
 
 /** Returns the server name, or '' if the client sends none; 'more' if bytes are still missing. */
@@ -19,7 +19,7 @@ export function serverNameOf(bytes: Buffer): { name: string } | 'more' | 'broken
   }
 }
 
-/** Joins the message, which may come in several records. */
+/** Reassembles the ClientHello, which may span several records. */
 function helloOf(bytes: Buffer): Buffer | 'more' | 'broken' {
   const parts: Buffer[] = [];
   let gathered = 0;

@@ -1,6 +1,6 @@
 /**
- * A client's HTTP/1 connection: it serves one request after the other, and reads each head once.
- * Read next: body.ts (how answers are written), downstream.ts.
+ * A client's HTTP/1 connection, which serves one request after another and parses each head once.
+ * Read next: body.ts (how bodies are read and written), downstream.ts.
  */
 import type { Socket } from 'node:net';
 import {
@@ -22,9 +22,12 @@ import type { Member } from './roster.ts';
 export const HEAD_BYTES_MAX = 32_768;
 /** The longest time from the first byte of a head to its end. */
 const HEAD_MS_MAX = 30_000;
-/** The longest silence between two requests. */
+/** The longest idle time between two requests. */
 const IDLE_MS_MAX = 75_000;
-/** The time between our last answer and the close: a client that still sends would lose the answer if the connection closed at once. */
+/**
+ * The time between the last response and closing the connection. A client that is still sending would lose the response
+ * if the connection closed immediately.
+ */
 const LINGER_MS_MAX = 2000;
 const EMPTY = Buffer.alloc(0);
 const LF = 10;
@@ -63,7 +66,7 @@ export class Client implements Asker, Member {
   #isLast = false;
   #isDraining = false;
   #hasBegun = false;
-  /** Whether the answer ends with the connection, since a client of HTTP/1.0 knows no chunks. */
+  /** True if the response ends when the connection closes, because an HTTP/1.0 client does not support chunks. */
   #isOpenEnded = false;
   #hasServed = false;
   /** The time at which the connection is closed if nothing arrives. */
@@ -90,7 +93,7 @@ export class Client implements Asker, Member {
     socket.on('close', () => this.#leave());
   }
 
-  /** Called every second. */
+  /** Enforces the connection's timeouts. Called every second. */
   check(nowMs: number): void {
     this.#outbox.settle();
     if (nowMs < this.#dueMs || this.#exchange !== undefined) return;
@@ -105,7 +108,10 @@ export class Client implements Asker, Member {
     if (this.#exchange === undefined && this.#rest.length === 0) this.#socket.end();
   }
 
-  /** Closes the connection after the next answer, which says so. Unlike with `finish`, no request can cross the close. */
+  /**
+   * Closes the connection after the next response, which announces the close. Unlike with `finish`, no request can race
+   * with the close.
+   */
   drain(): void {
     this.#isDraining = true;
   }
@@ -188,7 +194,10 @@ export class Client implements Asker, Member {
     if (this.#head?.expectsContinue === true && !this.#hasBegun) this.#socket.write('HTTP/1.1 100 Continue\r\n\r\n');
   }
 
-  /** Takes bytes that are valid only during this call. Nearly always they are a whole head, and are not needed any more after it. */
+  /**
+   * Takes bytes that are valid only during this call. They are nearly always a complete head and are not needed
+   * afterwards.
+   */
   #takeLent(bytes: Buffer): void {
     this.take(this.#state === 'head' ? bytes : Buffer.from(bytes));
     if (this.#rest.buffer === bytes.buffer) this.#rest = Buffer.from(this.#rest);
@@ -211,7 +220,7 @@ export class Client implements Asker, Member {
       return false;
     }
     if (this.#state === 'answer') {
-      // The rest belongs to the next request. It waits, and if it is long, the client must stop sending.
+      // The remaining bytes belong to the next request. They wait, and if there are many, reading is paused.
       if (this.#rest.length > HEAD_BYTES_MAX) this.#socket.pause();
       return false;
     }
@@ -241,7 +250,7 @@ export class Client implements Asker, Member {
     if (end < 0 || end > HEAD_BYTES_MAX) {
       if (this.#rest.length > HEAD_BYTES_MAX)
         this.#refuse({ status: 431, why: `the head has more than ${HEAD_BYTES_MAX} bytes` });
-      // Without this check the proxy would wait for the end of a head whose lines end in another way.
+      // Without this check, the proxy would wait forever for the end of a head that uses other line endings.
       else if (hasBareBreak(this.#rest)) this.#refuse({ status: 400, why: 'a line does not end with CR LF' });
       if (this.#rest.length === 0 || this.#state !== 'head') return false;
       if (this.#dueMs - pace.nowMs > HEAD_MS_MAX) this.#dueMs = pace.nowMs + HEAD_MS_MAX;
@@ -309,7 +318,8 @@ export class Client implements Asker, Member {
 
   #ended(): void {
     if (this.#state === 'tunnel') this.#exchange?.bodyDone();
-    // The client is gone. One that half-closes and still waits for its response looks the same; nginx drops both, too.
+    // The client has disconnected. A client that half-closes and still waits for its response looks the same; nginx
+    // drops both too.
     else if (this.#exchange !== undefined) this.#socket.destroy();
     else this.#socket.end();
   }
@@ -321,7 +331,10 @@ export class Client implements Asker, Member {
   }
 }
 
-/** Reason phrases for the proxy's own answers. Node's table would load its whole HTTP module, which the proxy does without. */
+/**
+ * The reason phrases for the proxy's own responses. Using Node's table would load its whole HTTP module, which the
+ * proxy avoids.
+ */
 const REASONS: Readonly<Record<number, string>> = {
   102: 'Processing',
   103: 'Early Hints',

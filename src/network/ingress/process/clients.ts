@@ -8,13 +8,13 @@ import type { Http2 } from './http2.ts';
 import { Roster } from './roster.ts';
 
 export interface Clients {
-  /** `bytes` were read from the connection already. */
+  /** Starts serving a new connection. `bytes` have already been read from it. */
   welcome(socket: Socket, origin: Origin, bytes?: Buffer): void;
-  /** Called every second. */
+  /** Enforces the timeouts of all connections. Called every second. */
   check(nowMs: number): void;
-  /** Closes the connections of one port, or all, after the requests that are under way. */
+  /** Closes the connections of one port, or of all ports, once their current requests have finished. */
   finish(door?: number): void;
-  /** Tells each client of HTTP/1, with its next answer, to connect again. */
+  /** Tells each HTTP/1 client, in its next response, to reconnect. */
   drain(): void;
   readonly isBusy: boolean;
   readonly size: number;

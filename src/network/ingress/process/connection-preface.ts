@@ -3,19 +3,22 @@ import type { Socket } from 'node:net';
 import { serverNameOf } from './client-hello.ts';
 import { type Proxied, readProxied } from './proxy-protocol.ts';
 
-/** The limit for both together: a ClientHello fits into one TLS record. */
+/** The size limit for the PROXY header and the ClientHello together. A ClientHello fits into one TLS record. */
 const BYTES_MAX = 20_000;
 const MS_MAX = 30_000;
 
 interface Opening {
   client: Proxied['client'];
-  /** Undefined if the server name was not asked for. */
+  /** The TLS server name; undefined if it was not requested. */
   serverName: string | undefined;
   /** The bytes after the PROXY header. */
   bytes: Buffer;
 }
 
-/** Calls `done` at most once, with the socket paused. A connection with an invalid opening is closed. */
+/**
+ * Reads the preface of a connection and calls `done` at most once, with the socket paused. A connection with an invalid
+ * preface is closed.
+ */
 export function readOpening(
   socket: Socket,
   wanted: { proxied: boolean; serverName: boolean },

@@ -37,7 +37,10 @@ export function corsFields(cors: Cors, request: Request, isGateway: boolean): Fi
 const LABEL = /^[\w-]+$/;
 const LABELS = /^[\w-]+(?:\.[\w-]+)*(?::\d+)?$/;
 
-/** In `https://*.shop.example` the star covers one label for Ingresses, and any number for Gateways. */
+/**
+ * Returns true if an origin matches a pattern. In `https://*.shop.example`, the star covers one label for Ingresses and
+ * any number for Gateways.
+ */
 function isOrigin(pattern: string, origin: string, isGateway: boolean): boolean {
   const star = pattern.indexOf('*');
   if (star < 0) return pattern === origin;

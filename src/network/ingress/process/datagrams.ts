@@ -7,9 +7,9 @@ import { isIPv6 } from 'node:net';
 import type { Listener } from '#src/network/ingress/route.ts';
 import type { Endpoint } from './balance.ts';
 
-/** Clients of one port that have a Pod at the same time; each costs a socket. */
+/** The maximum number of concurrent clients on one port. Each needs a socket. */
 const CLIENTS_MAX = 10_000;
-/** A client that is silent for this long is forgotten. */
+/** The idle time after which a client is forgotten. */
 const IDLE_MS_MAX = 60_000;
 
 interface Client {
@@ -25,14 +25,16 @@ interface Port {
 interface Datagrams {
   /** Opens and closes ports until they match the listeners. Returns the reason for each port that is not open. */
   follow(listeners: readonly Listener[], host: string): Promise<Record<string, string>>;
-  /** Called every second. */
+  /** Forgets idle clients. Called every second. */
   check(): void;
   close(): void;
 }
 
 const typeFor = (host: string): 'udp4' | 'udp6' => (isIPv6(host) ? 'udp6' : 'udp4');
 
-/** `podFor` chooses a Pod for a new client at a port; undefined if there is none. */
+/**
+ * Creates the UDP listeners. `podFor` chooses a Pod for a new client on a port, or returns undefined if there is none.
+ */
 export function createDatagrams(podFor: (door: number) => Endpoint | undefined): Datagrams {
   const ports = new Map<number, Port>();
 
@@ -70,7 +72,7 @@ export function createDatagrams(podFor: (door: number) => Endpoint | undefined):
       socket.once('error', (error) => resolve(error.message));
       socket.bind(door, host, () => {
         socket.removeAllListeners('error');
-        // An error about one datagram, such as an unreachable client, concerns no other one.
+        // An error about one datagram, such as an unreachable client, does not affect the others.
         socket.on('error', () => undefined);
         ports.set(door, port);
         resolve(undefined);
@@ -108,7 +110,7 @@ export function createDatagrams(podFor: (door: number) => Endpoint | undefined):
   };
 }
 
-/** A socket that is not connected yet refuses to send. */
+/** Sends a datagram to a Pod. A socket that is not connected yet throws on send. */
 function sendTo(pod: Socket, message: Buffer): void {
   const send = (): void => pod.send(message, () => undefined);
   try {

@@ -23,23 +23,26 @@ export interface Answer {
   reason?: string;
   fields: HeadFields;
   length: Length;
-  /** After this answer the connection is a tunnel for this protocol: bytes pass unchanged in both directions. */
+  /**
+   * If set, the connection becomes a tunnel for this protocol after the response, and bytes pass unchanged in both
+   * directions.
+   */
   upgrade?: string | undefined;
-  /** Trailers may follow the body. */
+  /** True if trailers may follow the body. */
   mayHaveTrailers?: boolean;
 }
 
 export interface KnownClient {
-  /** What the client was asked for: `id` of a ClientTrust. */
+  /** The `id` of the ClientTrust under which the certificate was requested. */
   trust: string;
-  /** As in nginx: `SUCCESS`, `NONE`, or `FAILED:` and the reason. */
+  /** The verification result, as in nginx: `SUCCESS`, `NONE`, or `FAILED:` and the reason. */
   verdict: string;
   subject: string;
   issuer: string;
   pem: string;
 }
 
-/** How a connection came to the proxy. */
+/** The addresses and TLS details of a client's connection to the proxy. */
 export interface Origin {
   /** The client's address. A load balancer in front may have supplied it. */
   address: string;
@@ -47,14 +50,14 @@ export interface Origin {
   port: number;
   /** The port at which the proxy listens. */
   door: number;
-  /** The proxy's own address of the connection. */
+  /** The proxy's local address on this connection. */
   localAddress: string;
   isSecure: boolean;
   /** The server name that the client sent in the TLS handshake, in lower case. */
   serverName?: string;
-  /** Set if the client was asked for a certificate. */
+  /** The client's certificate details; set if a certificate was requested. */
   client?: KnownClient;
-  /** Set if a load balancer's request headers name its client, and what that client requested. */
+  /** Set if a load balancer's request headers name the real client and what it requested. */
   forwarded?: Forwarded;
 }
 
@@ -62,16 +65,19 @@ export interface Forwarded {
   /** The connection of the balancer itself. */
   connection: Origin;
   port: number | undefined;
-  /** The host, with its port if that is unusual. */
+  /** The host, with its port if that is not the default. */
   authority: string | undefined;
 }
 
-/** What was computed from the fields of a connection's last request. Clients repeat most fields, so it can often be reused. */
+/**
+ * Values computed from the fields of a connection's last request. Clients repeat most fields, so these can often be
+ * reused.
+ */
 export interface Memo {
   fields?: readonly Field[];
   /** The parts of an access log line that depend on the fields. */
   logged?: { browser: string; trace: string };
-  /** The fields for the Pod. */
+  /** The fields that were built for the Pod. */
   sent?: { handling: Handling; port: number; host: string; fields: HeadFields };
 }
 
@@ -79,14 +85,17 @@ export interface Asker {
   readonly origin: Origin;
   readonly memo: Memo;
   begin(answer: Answer): void;
-  /** Copies the bytes, since they are valid only during the call. Returns false if the caller must wait for the exchange's `drained`. */
+  /**
+   * Writes a slice of the response body, copying the bytes because they are valid only during the call. Returns false
+   * if the caller must wait for the exchange's `drained`.
+   */
   write(slice: Buffer): boolean;
   /** Sends what was written without waiting for more. Returns false as `write` does. */
   flush(): boolean;
   end(trailers?: readonly Field[]): void;
-  /** Sends an informational answer, such as 103 with early hints. The answer itself follows. */
+  /** Sends an informational response, such as 103 Early Hints. The final response follows. */
   inform(status: number, fields: HeadFields): void;
-  /** Aborts an answer that has begun and cannot be finished, so that the client notices. */
+  /** Aborts a response that has begun and cannot be finished, so that the client notices. */
   break(): void;
   /** Stops reading the client's body. */
   pause(): void;
@@ -95,16 +104,16 @@ export interface Asker {
   goOn(): void;
 }
 
-/** A request under way. */
+/** A request in flight. */
 export interface Exchange {
   body(slice: Buffer): void;
   bodyDone(trailers?: readonly Field[]): void;
   drained(): void;
-  /** The client has disconnected, or has sent a body that cannot be read. */
+  /** Called when the client has disconnected or has sent an unreadable body. */
   gone(): void;
 }
 
-/** Returns the memo of a connection, emptied if this request has other fields than the last one. */
+/** Returns a connection's memo, cleared if this request has different fields than the previous one. */
 export function memoFor({ memo }: Asker, { fields }: Request): Memo {
   if (memo.fields !== fields) {
     memo.fields = fields;

@@ -1,13 +1,14 @@
 /**
- * Replaces answers with certain statuses by those of another Service, as the annotation `custom-http-errors` asks. It stands between the client
- * and the exchange with the Pod, for routes with that annotation only.
+ * Replaces responses that have certain statuses with responses from another Service, as the annotation
+ * `custom-http-errors` specifies. It sits between the client and the exchange with the Pod, only for routes with that
+ * annotation.
  */
 import { HeadFields } from '#src/network/ingress/head.ts';
 import type { ErrorPages, Route } from '#src/network/ingress/route.ts';
 import { field, valueOf, type Answer, type Asker, type Exchange, type Memo, type Origin } from './downstream.ts';
 import { Forward, type Ground, type Order } from './forward.ts';
 
-/** The routes to the other Services, each made once: the balancer remembers routes. */
+/** The routes to the error page Services. Each is created once, because the balancer caches by route. */
 const routes = new WeakMap<ErrorPages, Route>();
 
 export class Paged implements Asker, Exchange {
@@ -16,7 +17,7 @@ export class Paged implements Asker, Exchange {
   readonly #pages: ErrorPages;
   readonly #asker: Asker;
   readonly #first: Exchange;
-  /** The exchange with the other Service. What the Pod says from then on is dropped. */
+  /** The exchange with the error page Service. Once it exists, the Pod's output is dropped. */
   #page: Exchange | undefined;
 
   constructor(ground: Ground, order: Order, pages: ErrorPages) {
@@ -48,7 +49,7 @@ export class Paged implements Asker, Exchange {
       ...this.#pages.fields.map(({ name, value }) => field(name, value)),
     ];
     const names = new Set(more.map(({ key }) => key));
-    // The Pod has got the body, if there was one.
+    // Drop the `content-` fields, because the original Pod has consumed any body.
     const kept = sent.fields.list.filter(({ key }) => !names.has(key) && !key.startsWith('content-'));
     this.#page = new Forward(this.#ground, {
       ...this.#order,
@@ -62,7 +63,7 @@ export class Paged implements Asker, Exchange {
         upgrade: undefined,
         fields: new HeadFields([...kept, ...more]),
       },
-      // The request is noted once, with the status that the Pod gave it.
+      // The request is logged only once, with the status that the original Pod returned.
       done: () => undefined,
     });
   }

@@ -1,4 +1,7 @@
-/** External authentication: a program of the user is asked about each request, at the URL in `auth-url`. Read next: gate.ts. */
+/**
+ * External authentication: each request is checked by a user's service at the URL in `auth-url`.
+ * Read next: gate.ts.
+ */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { messageOf } from '#src/base/fault.ts';
 import type { createAgents, OutgoingOptions, Route } from '#src/drivers/egress/egress.ts';
@@ -14,10 +17,13 @@ import type { Pass, Verdict } from './verdict.ts';
 
 const ASK_MS_MAX = 10_000;
 const CONNECT_MS_MAX = 5000;
-/** The most Pods of a Service that are asked, one at a time, where some take no connection. */
+/** The maximum number of a Service's Pods that are tried, one after another, if some do not accept the connection. */
 const TRIES_MAX = 3;
 const SOCKETS_MAX = 64;
-/** A URL at the host of the request itself. A fixed name is another matter: a client could send it as its host. */
+/**
+ * Matches a URL on the request's own host. A fixed host name is treated differently, because a client could send that
+ * name as its host.
+ */
 const HERE = /^https?:\/\/\$(?:http_)?host(?:\/|$)/;
 
 export type AskElsewhere = (external: ExternalAuth, request: Request, asker: Asker) => Promise<Verdict>;
@@ -32,15 +38,16 @@ export function createExternalLogin({
 }): AskElsewhere {
   const ask = createAsk();
 
-  /** Returns how the connection differs from the one that the URL names. */
+  /** Returns the connection options that differ from what the URL names, or the reason why the URL cannot be used. */
   function placeOf(url: URL, external: ExternalAuth, request: Request, asker: Asker): AskOptions | string {
     if (!HERE.test(external.url)) {
       const refusal = (): Error => new Error(`${url.hostname} is a local address of the node, which is not asked`);
       return { route: { guard: { refusal } } };
     }
-    // The request would be asked about without end.
+    // The authentication request would itself need authentication, in an endless loop.
     if (request.target.split('?')[0] === url.pathname) return 'its own path needs a login, too';
-    // The client names this host, so no DNS may decide who answers. The node might not know the name either.
+    // The client chooses this host name, so DNS must not decide who responds. The node might not be able to resolve it
+    // either.
     const { http, https } = ports();
     return {
       hostname: asker.origin.localAddress,
@@ -56,7 +63,7 @@ export function createExternalLogin({
       const endpoint = balancer().any(pool)?.endpoint;
       if (endpoint === undefined) return 'it has no ready Pod';
       const { host: hostname, port } = endpoint;
-      // As for all Pods that are asked by TLS, the certificate is not checked.
+      // As for all Pods that are reached over TLS, the certificate is not verified.
       const place = { hostname, port, servername: url.hostname, rejectUnauthorized: false };
       const answer = await ask(url, { ...options, ...place, route: { isInCluster: true } });
       if (!('why' in answer)) return answer;
@@ -127,7 +134,7 @@ function refusalOf({ status, headers }: Answer, signInUrl: string | undefined, c
 
 interface Silence {
   why: string;
-  /** Whether no connection was made. */
+  /** True if no connection was established. */
   isUnseen: boolean;
 }
 
@@ -135,7 +142,7 @@ type AskOptions = OutgoingOptions & { route?: Route };
 
 type Ask = (url: URL, options: AskOptions) => Promise<Answer | Silence>;
 
-/** Asks the external URL. Node's HTTP module is loaded at the first call. */
+/** Creates the function that requests the external URL. Node's HTTP module is loaded at the first call. */
 function createAsk(): Ask {
   let agents: ReturnType<typeof createAgents> | undefined;
   return async (url, { route, ...given }) => {

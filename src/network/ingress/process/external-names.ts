@@ -9,7 +9,7 @@ import { isLocalAddress } from '#src/drivers/trust.ts';
 import type { Pool } from '#src/network/ingress/route.ts';
 
 const AGAIN_MS = 30_000;
-/** After a failure. The addresses from before are used meanwhile. */
+/** The retry delay after a failed lookup. The previous addresses are used meanwhile. */
 const RETRY_MS = 5000;
 
 export type Resolve = (name: string) => Promise<string[]>;
@@ -17,22 +17,22 @@ export type Resolve = (name: string) => Promise<string[]>;
 const ask: Resolve = async (name) => (await lookup(name, { all: true })).map(({ address }) => address);
 
 interface Name {
-  /** Sorted; empty while none is known. */
+  /** The resolved addresses, sorted; empty until the first successful lookup. */
   addresses: readonly string[];
   dueMs: number;
   isAsked: boolean;
-  /** The last message about it, so that it is logged once. */
+  /** The last message logged about this name, so that it is not repeated. */
   said: string;
 }
 
 export interface Names {
   /** Returns the pool with the addresses that are known now. */
   fill(pool: Pool): Pool;
-  /** Looks up what is due, for these pools. Called every second. */
+  /** Resolves the names of these pools that are due. Called every second. */
   check(pools: Iterable<Pool>, nowMs: number): void;
 }
 
-/** `changed` is called when a name has other addresses than before. */
+/** Creates the resolver cache. `changed` is called when the addresses of a name have changed. */
 export function createNames(options: { changed: () => void; warn: (text: string) => void; resolve?: Resolve }): Names {
   const { changed, warn, resolve = ask } = options;
   const known = new Map<string, Name>();

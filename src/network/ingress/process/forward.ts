@@ -1,6 +1,6 @@
 /**
- * Forwards one request to a Pod, and the answer back. Bodies go from socket to socket: the slower side stops the other one.
- * A request is sent again only if no Pod can have acted on it, or if it has the same effect however often it is sent.
+ * Forwards one request to a Pod, and its response back. Bodies are streamed from socket to socket, with backpressure
+ * from the slower side. A request is retried only if no Pod can have acted on it, or if it is idempotent.
  */
 import { type Field, HeadFields } from '#src/network/ingress/head.ts';
 import { changedFields } from '#src/network/ingress/header-changes.ts';
@@ -18,30 +18,32 @@ import { withStrictTransport } from './strict-transport.ts';
 
 const CONNECT_MS_DEFAULT = 5000;
 const PAUSE_MS_DEFAULT = 60_000;
-/** WebSockets and gRPC calls may be silent for long. */
+/** The default idle timeout for WebSockets and gRPC calls, which may be idle for a long time. */
 const STREAM_PAUSE_MS_DEFAULT = 3_600_000;
-/** Without a setting: a Pod that breaks off is left for another one, but none that takes its time. */
+/** The default retry policy: try another Pod after a connection error, but not after a timeout. */
 const RETRY_DEFAULT: Retry = { retriesMax: 3, onError: true, onTimeout: false, statuses: [] };
 const NONE: readonly string[] = [];
 const BODY_BYTES_DEFAULT = 1024 ** 2;
 /** Requests with these methods have the same effect however often they are sent (RFC 9110 §9.2.2). */
 const IDEMPOTENT = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE']);
-/** Up to this size the body is kept until the Pod answers, so that it can be sent again. */
+/** Up to this size, the body is retained until the Pod responds, so that it can be sent again. */
 const REPEATED_BYTES_MAX = 65_536;
 /**
  * Up to this size, a body without a length is buffered until it ends, so that the Pod gets a length: WSGI, CGI and FastCGI
  * programs need one. It equals the default body limit, so most sites have no larger ones.
  */
 const HELD_BYTES_MAX = BODY_BYTES_DEFAULT;
-/** The most bytes that are held back at once, of all requests together. Beyond it bodies go to their Pods as they come. */
+/** The most bytes that are buffered for all requests together. Beyond it, bodies are streamed to their Pods. */
 const HELD_BYTES_MAX_TOGETHER = 64 * 1024 ** 2;
-/** Routes of Gateways have no field that lets a body pass as it comes, so one that takes longer than this is a stream. */
+/**
+ * How long a body is buffered before it is treated as a stream. Gateway routes have no field that turns buffering off.
+ */
 const HELD_MS_MAX = 5000;
-/** The most informational answers that are passed on for one request. */
+/** The maximum number of informational responses that are forwarded for one request. */
 const INFORMED_MAX = 16;
-/** The time that a Pod has to end a WebSocket or another tunnel after its client has. */
+/** The time that a Pod gets to close a WebSocket or other tunnel after its client has closed it. */
 const FAREWELL_MS_MAX = 5000;
-/** A Pod that took no connection for this long is left to those requests for which there is no other Pod. */
+/** A Pod that has not accepted the connection after this long is used only for requests that have no other Pod. */
 const SLOW_CONNECT_MS = 1000;
 
 let heldBytes = 0;
@@ -71,12 +73,15 @@ export interface Order {
   beganMs: number;
   /** The values of the client's cookies that name a Pod. */
   sticky: readonly string[];
-  /** Fields that are added to the answer. */
+  /** The fields that are added to the response. */
   fields: readonly Field[];
   done: (outcome: Outcome) => void;
 }
 
-/** Returns the largest body of a request; 0 allows any size. Gateways and gRPC have no field to set a limit, so they have none. */
+/**
+ * Returns a route's request body limit; 0 allows any size. Gateway and gRPC routes have no limit by default, because
+ * they have no field to set one.
+ */
 export function bodyBytesMaxOf({ listener, handling }: Route): number {
   return handling.bodyBytesMax ?? (listener === undefined && handling.isGrpc !== true ? BODY_BYTES_DEFAULT : 0);
 }
@@ -92,11 +97,13 @@ export class Forward implements Exchange, Caller, Member {
   #retries = 0;
   #choice: Choice | undefined;
   #link: Link | undefined;
-  /** `holding`: no Pod was asked yet, since the length of the body is not known. */
+  /**
+   * The state of the exchange. In `holding`, no Pod has been contacted yet, because the body's length is still unknown.
+   */
   #state: 'holding' | 'sending' | 'answering' | 'tunnel' | 'over' = 'sending';
   /** The body so far, for the Pod that accepts the connection, and for the next one if that Pod fails. */
   #held: Buffer[] = [];
-  /** Whether `#held` is complete, and no answer has begun. */
+  /** True if `#held` has the whole body so far and no response has begun. */
   #mayRepeat = true;
   #isBodyDone: boolean;
   #trailers: readonly Field[] | undefined;
@@ -107,7 +114,10 @@ export class Forward implements Exchange, Caller, Member {
   /** The request for the Pod. */
   #sent: PodRequest;
   #informed = 0;
-  /** Whether the Pod was left only since others are ready. If they refuse, it may still be the one that answers. */
+  /**
+   * True if a slow Pod was abandoned only because others are ready. If they refuse, it may still be the one that
+   * responds.
+   */
   #isHasty = false;
   #requestTimer: NodeJS.Timeout | undefined;
   #tryTimer: NodeJS.Timeout | undefined;
@@ -141,7 +151,7 @@ export class Forward implements Exchange, Caller, Member {
     this.#send(false);
   }
 
-  /** Asks a Pod after all. `length` is that of the body, if it has ended. */
+  /** Stops buffering and sends the request to a Pod. `length` is the body's length, if the body has ended. */
   #letGo(length: number | 'chunked'): void {
     const held = this.#held;
     this.#uncount();
@@ -154,7 +164,7 @@ export class Forward implements Exchange, Caller, Member {
     }
   }
 
-  // Calls from the client's side.
+  // The following methods are called from the client's side.
 
   body(slice: Buffer): void {
     if (this.#state === 'over') return;
@@ -203,7 +213,7 @@ export class Forward implements Exchange, Caller, Member {
     this.#finish(false);
   }
 
-  // Calls from the Pod's side.
+  // The following methods are called from the Pod's side.
 
   connected(): void {
     this.#sinceMs = pace.nowMs;
@@ -215,7 +225,7 @@ export class Forward implements Exchange, Caller, Member {
     if (this.#outcome.bytesIn > REPEATED_BYTES_MAX) this.#forget();
     if (this.#order.request.length === 0) return;
     if (this.#isBodyDone) link.end(this.#trailers);
-    // After the body, too: only a connection that is read from shows that the client has gone.
+    // Keep reading even after the body, because a disconnect is noticed only on a connection that is being read.
     if (this.#isBodyDone || isTaken) this.#order.asker.resume();
   }
 
@@ -249,7 +259,7 @@ export class Forward implements Exchange, Caller, Member {
   informed(status: number, fields: HeadFields): void {
     this.#sinceMs = pace.nowMs;
     this.#informed += 1;
-    // The proxy itself has answered a client that waited for `100 Continue`.
+    // A 100 is not forwarded, because the proxy itself has answered a client that waited for `100 Continue`.
     if (status !== 100 && this.#informed <= INFORMED_MAX) this.#order.asker.inform(status, fields);
   }
 
@@ -288,7 +298,7 @@ export class Forward implements Exchange, Caller, Member {
     this.#refuse(502, why);
   }
 
-  /** Called every second. */
+  /** Enforces the exchange's timeouts. Called every second. */
   check(nowMs: number): void {
     const { connectTimeoutMs, readTimeoutMs, sendTimeoutMs, isGrpc } = this.#order.route.handling;
     const isConnecting = this.#link?.isConnected === false;
@@ -322,7 +332,7 @@ export class Forward implements Exchange, Caller, Member {
     return this.#order.route.handling.retry ?? RETRY_DEFAULT;
   }
 
-  /** `isUnseen`: no Pod can have acted on the request. */
+  /** Returns true if the request may be retried. `isUnseen` is true if no Pod can have acted on it. */
   #mayRetry(isUnseen: boolean): boolean {
     const { retriesMax, isForAll, withinMs } = this.#retry;
     const isInTime = withinMs === undefined || performance.now() - this.#order.beganMs < withinMs;
@@ -330,7 +340,7 @@ export class Forward implements Exchange, Caller, Member {
     return this.#mayRepeat && isHarmless && isInTime && this.#retries < retriesMax;
   }
 
-  /** Leaves a Pod that has answered, or is silent, for another one. Returns false if its answer is the last. */
+  /** Retries on another Pod after a response or a timeout. Returns false if no retry is possible. */
   #askAnother(why: string): boolean {
     const { route, sticky } = this.#order;
     const { pauseMs = 0, isForSamePod = false } = this.#retry;
@@ -383,7 +393,7 @@ export class Forward implements Exchange, Caller, Member {
       }, tryTimeoutMs);
     }
     link.ask(backend.requestHeaders === undefined ? sent : changedRequest(sent, backend.requestHeaders));
-    // The slices that were held go to this Pod.
+    // Send the buffered slices to this Pod.
     const mayHold = request.length !== 0 && (this.#retries > 0 || this.#held.length > 0 || this.#isBodyDone);
     if (link.isConnected && mayHold) this.connected();
   }
@@ -410,7 +420,7 @@ export class Forward implements Exchange, Caller, Member {
     if (this.#held.length > 0) this.#held = [];
   }
 
-  /** Answers for the Pod if it has not begun to answer; otherwise aborts the answer. */
+  /** Sends an error response if the Pod has not begun to respond; otherwise aborts the response. */
   #refuse(status: number, why: string): void {
     if (this.#state === 'over') return;
     const { asker, request, route } = this.#order;

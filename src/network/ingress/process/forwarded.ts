@@ -6,12 +6,12 @@ import { BlockList, isIP, isIPv6 } from 'node:net';
 import type { Field } from '#src/network/ingress/head.ts';
 import type { Origin } from './downstream.ts';
 
-/** Reads what the fields of a request say about its client. */
+/** Derives a request's origin from its `X-Forwarded-*` fields. */
 export type ReadOrigin = (fields: readonly Field[]) => Origin;
 
 export interface Forwarders {
   trust(ranges: readonly string[]): void;
-  /** Returns undefined for a connection whose fields are not believed. */
+  /** Returns the origin reader for a connection; undefined if its fields are not trusted. */
   readerFor(connection: Origin): ReadOrigin | undefined;
 }
 
@@ -20,7 +20,10 @@ export function createForwarders(): Forwarders {
   let hasAny = false;
   const isTrusted = (address: string): boolean => trusted.check(address, isIPv6(address) ? 'ipv6' : 'ipv4');
 
-  /** Each balancer appends the address that it was asked from, so the last one that is no balancer's is the client's. */
+  /**
+   * Each load balancer appends the address from which it received the request, so the last address that is not a
+   * trusted balancer's is the client's.
+   */
   function clientOf(chain: readonly string[], last: string): string {
     let client = last;
     for (let i = chain.length - 1; i >= 0 && isTrusted(client); i -= 1) {
@@ -67,7 +70,9 @@ export function addRanges(list: BlockList, ranges: readonly string[]): void {
   }
 }
 
-/** Some balancers add the port of the client: `192.0.2.1:5000`, `[2001:db8::1]:5000`. */
+/**
+ * Parses an address, which some load balancers write with the client's port: `192.0.2.1:5000`, `[2001:db8::1]:5000`.
+ */
 function addressIn(text: string): string | undefined {
   const [, ipv6, ipv4] = /^(?:\[([^\]]+)\](?::\d+)?|([\d.]+):\d+)$/.exec(text) ?? [];
   const address = (ipv6 ?? ipv4 ?? text).replace(/^::ffff:(?=\d+\.)/i, '');

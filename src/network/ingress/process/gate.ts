@@ -1,6 +1,6 @@
 /**
- * Decides which requests may pass, and answers some without a Pod. The order is that of ingress-nginx: limits count before logins, and
- * a browser's preflight, which carries no login, is answered before the login is checked.
+ * Decides which requests may pass, and responds to some without a Pod. The order is that of ingress-nginx: limits apply
+ * before logins, and a browser's preflight, which carries no login, is answered before the login is checked.
  * Read next: answers.ts, logins.ts, workers.ts.
  */
 import { BlockList, isIPv6 } from 'node:net';
@@ -23,7 +23,7 @@ export const isReply = (verdict: Verdict): verdict is Reply => 'status' in verdi
 const PASS: Pass = { toPod: [], toClient: [] };
 
 export interface Gate {
-  /** `port` is the one that the client used. */
+  /** Decides whether a request may pass. `port` is the port that the client used. */
   judge(route: Route, request: Request, asker: Asker, port: number): Verdict | Promise<Verdict>;
 }
 
@@ -69,7 +69,7 @@ export function createGate(options: {
     return handling.external === undefined ? PASS : await askElsewhere(handling.external, request, asker);
   }
 
-  /** Returns an answer that no limit counts, or undefined if the request continues. */
+  /** Returns a response that does not count towards any limit, or undefined if the request continues. */
   function uncounted({ handling }: Route, request: Request, { origin }: Asker): Reply | undefined {
     if (handling.answer !== undefined) return handling.answer;
     if (handling.closed !== undefined || isClosedPath(handling, request)) return { status: 503 };
@@ -79,7 +79,7 @@ export function createGate(options: {
     return undefined;
   }
 
-  /** Returns an answer that needs no login, or undefined if the request continues. */
+  /** Returns a response that needs no login, or undefined if the request continues. */
   function answered(route: Route, request: Request, asker: Asker, port: number): Reply | undefined {
     const { handling } = route;
     const { target } = request;
@@ -115,7 +115,7 @@ export function createGate(options: {
     });
   }
 
-  /** Counts a request that may pass among those that are under way. */
+  /** Counts an admitted request against the limit on concurrent requests. */
   function entered(verdict: Verdict, limits: Limits, client: string): Verdict | Promise<Verdict> {
     if (isReply(verdict) || limits.connections === undefined) return verdict;
     return after(rates.enter(limits, client), (may): Verdict =>

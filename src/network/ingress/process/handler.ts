@@ -1,6 +1,7 @@
 /**
- * Handles each request: finds its route, checks whether it may pass, prepares the request for the Pod, and logs the outcome.
- * ./places.ts (the route), gate.ts, pod-request.ts, forward.ts.
+ * Handles each request: finds its route, checks whether it may pass, prepares the request for the Pod, and logs the
+ * outcome.
+ * Read next: ../port-routing.ts (the route), gate.ts, pod-request.ts, forward.ts.
  */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -53,17 +54,17 @@ export interface Note extends Outcome {
 
 export interface Handler {
   handle: Handle;
-  /** Whether a listener of this port forwards what it does not read. */
+  /** Returns true if a listener on this port forwards bytes without parsing them. */
   mayPassThrough(door: number): boolean;
-  /** Chooses a Pod for a client at a port of UDP. */
+  /** Chooses a Pod for a client on a UDP port. */
   podFor(door: number): Endpoint | undefined;
-  /** Returns whether the connection belongs to such a listener; then it has been taken. */
+  /** Takes over a connection if it belongs to a passthrough listener, and returns whether it did. */
   passThrough(socket: Socket, bytes: Buffer, origin: Origin): boolean;
-  /** Whether any connection of this kind is open. */
+  /** True if any passthrough connection is open. */
   readonly isPassingThrough: boolean;
-  /** As `put` of the matcher. Requests that are under way keep their routes. */
+  /** Replaces a route, like the matcher's `put`. Requests in flight keep their routes. */
   put: Places['put'];
-  /** Takes the listeners and pools that there are from now on. */
+  /** Sets the current listeners and pools. */
   use(listeners: readonly Listener[], held: Held): void;
   /** Called every second. */
   check(nowMs: number): void;
@@ -79,7 +80,7 @@ interface HandlerOptions {
   /** Whether this port of the proxy serves Ingresses. */
   isForIngresses: (door: number) => boolean;
   note: (note: Note) => void;
-  /** Called when a connection that was forwarded unopened has ended. */
+  /** Called when a passed-through connection has closed. */
   notePassed: (passed: Passed) => void;
 }
 
@@ -110,7 +111,7 @@ export function createHandler(options: HandlerOptions): Handler {
     );
     if (origin.forwarded === undefined || !origin.isSecure || place.listener === undefined) return place;
     const { scheme, host, path } = place.route?.handling.redirectTo ?? {};
-    // The client would be sent to the URL that it has asked for, without end.
+    // The client would be redirected to the URL that it requested, in an endless loop.
     const isEndless = scheme === 'https' && host === undefined && path === undefined;
     return (isEndless ? places.findBehindTls(question, place.listener) : undefined) ?? place;
   }
@@ -213,7 +214,7 @@ const NOTHING: Exchange = {
 const refusalOf = ({ refused = 404, why }: Place): Reply =>
   why === undefined ? { status: refused } : { status: refused, text: `${refused}: ${why}` };
 
-/** Returns the id that the client gave a request, or a new one. */
+/** Creates a function that returns the client's id for a request, or generates a new one. */
 function createIds(): (request: Request) => string {
   const runMark = randomBytes(10).toString('hex');
   let count = 0;

@@ -17,13 +17,15 @@ const CONTINUE = 100;
 const NO_FIELDS = new HeadFields([]);
 const STREAMS_MAX = 128;
 /**
- * A client counts as an attacker if it has reset more than this many unanswered requests at once, and they are most of its
- * requests (CVE-2023-44487). Honest clients reset too: at a deadline, or when they do not need the rest of a response.
+ * A client is treated as an attacker if it has immediately reset more than this many unanswered requests, and they are
+ * most of its requests (CVE-2023-44487). Honest clients also reset streams: at a deadline, or when they do not need the
+ * rest of a response.
  */
 const RUSHED_MAX = 500;
 /**
- * Node would end the session with all other requests on it, whatever the reset streams had got. For a moment it counts them among those that
- * are open, and so refuses new ones of clients that keep to `STREAMS_MAX`. This number is never reached.
+ * A value that disables Node's own limits. Node would end the session, with all its other requests, regardless of what
+ * the reset streams had received. It also briefly counts reset streams as open, and so refuses new streams from clients
+ * that respect `STREAMS_MAX`.
  */
 const NO_LIMIT = 2 ** 31;
 const HEAD_BYTES_MAX = 32_768;
@@ -95,8 +97,8 @@ class Stream implements Asker {
 }
 
 /**
- * Resets a stream whose answer will not be finished. Do not use `stream.close(code)` for that: Node first ends the answer then, so that the
- * client takes the part that it has for the whole.
+ * Resets a stream whose response will not be finished. Do not use `stream.close(code)` for this: Node would first end
+ * the response, so the client would take the partial body for the whole.
  */
 function reset(stream: ServerHttp2Stream): void {
   stream.destroy(new Error('the answer cannot be finished'));
@@ -160,7 +162,7 @@ function withOneCookie(fields: readonly Field[]): readonly Field[] {
 }
 
 export interface Http2 {
-  /** `bytes` were read from the connection already. */
+  /** Starts serving a new connection. `bytes` have already been read from it. */
   welcome(socket: Socket, origin: Origin, bytes?: Buffer): void;
   /** Closes the sessions of one port, or all, once their streams have finished. */
   finish(door?: number): void;
@@ -202,9 +204,9 @@ export function createHttp2(handle: Handle, forwarders: Forwarders): Http2 {
       const beganMs = pace.nowMs;
       stream.once('close', () => {
         streams -= 1;
-        // The clock does not advance within a tick.
+        // The clock does not advance within a tick, so an equal time means that the reset was immediate.
         if (stream.aborted && !stream.headersSent && pace.nowMs === beganMs) rushed += 1;
-        // What is under way is still answered.
+        // Closing the session still lets the requests in flight finish.
         if (rushed > RUSHED_MAX && rushed * 2 > served) session.close();
       });
       serve(stream, headers, { origin, readOrigin, handle });
@@ -213,7 +215,7 @@ export function createHttp2(handle: Handle, forwarders: Forwarders): Http2 {
   return {
     welcome(socket, origin, bytes) {
       if (bytes !== undefined) socket.unshift(bytes);
-      // A client that stops sending is gone: HTTP/2 has no connections that are open in one direction only.
+      // A client that stops sending has disconnected, because HTTP/2 has no half-open connections.
       socket.once('end', () => socket.destroy());
       // The `session` event is emitted during this call.
       welcomed = origin;

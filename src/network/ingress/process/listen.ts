@@ -3,7 +3,10 @@ import type { Server } from 'node:net';
 import { socketName } from '#src/base/ports/socket-handover.ts';
 
 const USUAL = { http: 80, https: 443 };
-/** The search begins here each time, so the ports stay the same after a restart unless another program takes them. */
+/**
+ * The first pair of high ports to try. The search always starts here, so the ports stay the same after a restart unless
+ * another program takes them.
+ */
 const HIGH = { http: 10_080, https: 10_443 };
 const PAIRS_MAX = 50;
 
@@ -18,10 +21,13 @@ export interface Ports {
   https: number;
 }
 
-/** The descriptors of sockets that listen already, by `socketName`. One that is used is removed. */
+/**
+ * File descriptors of listening sockets inherited from the previous proxy, keyed by `socketName`. An entry is removed
+ * when its socket is used.
+ */
 export type Inherited = Map<string, number>;
 
-/** Returns undefined if all ports are taken. */
+/** Opens the HTTP and HTTPS ports and returns their numbers, or undefined if every candidate pair is in use. */
 export async function listen(
   servers: Record<keyof Ports, Server>,
   host: string,
@@ -42,7 +48,9 @@ const REASONS: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: 'this machine does not have the address',
 };
 
-/** Returns the reason if the port could not be opened. Port 0 means any free port. */
+/**
+ * Makes the server listen on a port. Returns the reason if the port could not be opened. Port 0 means any free port.
+ */
 export async function open(
   server: Server,
   host: string,

@@ -1,6 +1,6 @@
 /**
- * One port at which clients connect. First the PROXY header of a load balancer is read, if there is one. Then TLS is decrypted, or the
- * connection is forwarded unopened if a listener asks for that.
+ * One listening port of the proxy. It first reads a load balancer's PROXY header, if there is one. Then it terminates
+ * TLS, or passes the connection through unread if a Gateway listener requires that.
  */
 import { constants } from 'node:crypto';
 import { type BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net';
@@ -26,20 +26,21 @@ export interface DoorOptions {
   /** Addresses of load balancers that may begin a connection with a PROXY header. */
   balancers: BlockList;
   certificateFor: (door: number, name: string) => Ready | undefined;
-  /** Whether any host has its clients asked for a certificate. Then the server name must be known before the handshake. */
+  /** Whether any host requests client certificates. If so, the server name must be known before the TLS handshake. */
   asksAnybody: () => boolean;
-  /** What the clients of a host are asked for. */
+  /** Returns the client certificate requirements of a host, if it has any. */
   trustFor: (door: number, name: string) => ClientTrust | undefined;
   askingContext: (ready: Ready, trust: ClientTrust) => SecureContext;
   /**
-   * Whether a listener of this port forwards what it does not read. With TLS, the client's first message is read to choose the listener.
+   * Whether a Gateway listener on this port passes connections through unread. With TLS, the ClientHello is read to
+   * choose the listener.
    */
   mayPassThrough: (door: number) => boolean;
-  /** Chooses a Pod for a client at a port of UDP. */
+  /** Chooses a Pod for a client of a UDP port. */
   podFor: (door: number) => Endpoint | undefined;
-  /** Returns whether it has taken the connection. */
+  /** Tries to pass the connection through to a Pod. Returns whether it took over the connection. */
   passThrough: (socket: Socket, bytes: Buffer, origin: Origin) => boolean;
-  /** `bytes` were read from the connection already. */
+  /** Hands a connection to the HTTP layer. `bytes` are those already read from the connection. */
   welcome: (socket: Socket, origin: Origin, bytes?: Buffer) => void;
 }
 
@@ -48,12 +49,17 @@ export class Door {
   readonly isSecure: boolean;
   readonly #options: DoorOptions;
   #secure: SecureServer | undefined;
-  /** For hosts whose clients are asked for a certificate: a server asks all of its clients, or none. */
+  /**
+   * A second TLS server for hosts that request client certificates, because a server requests them either from all
+   * clients or from none.
+   */
   #asking: SecureServer | undefined;
   #shown: Ready | undefined;
-  /** The origins that load balancers named, until the TLS handshake of each client is over. */
+  /**
+   * The client addresses reported by load balancers in PROXY headers, kept until each client's TLS handshake is over.
+   */
   readonly #proxied = new Map<string, Origin>();
-  /** What clients were asked for whose handshake is under way. */
+  /** The client certificate requirements that apply to each TLS handshake in progress. */
   readonly #asked = new Map<string, ClientTrust>();
 
   constructor(options: DoorOptions) {
@@ -68,7 +74,7 @@ export class Door {
     return typeof address === 'object' && address !== null ? address.port : 0;
   }
 
-  /** Call this when the table has changed or the port has been opened. */
+  /** Updates the default certificate. Call this when the routing table has changed or the port has been opened. */
   refresh(): void {
     if (!this.isSecure) return;
     const plain = this.#options.certificateFor(this.port, '');
@@ -77,7 +83,7 @@ export class Door {
     if (this.#asking !== undefined && plain !== undefined) this.#show(this.#asking, plain);
   }
 
-  /** Sets the certificate for clients that name no host. */
+  /** Sets the certificate for clients that send no server name (SNI). */
   #show(server: SecureServer, { certificatePem, keyPem }: Ready): void {
     const trust = server === this.#asking ? this.#options.trustFor(this.port, '') : undefined;
     const ca = trust === undefined ? {} : { ca: trust.authoritiesPem };
@@ -148,8 +154,8 @@ export class Door {
       return ready === undefined || trust === undefined ? ready?.context : askingContext(ready, trust);
     };
     const secure = createSecureServer({
-      // Whether a certificate is good enough is decided for each request. A session may not be resumed: with TLS 1.3 a client could take one
-      // from a host that trusts its certificate to another one that does not.
+      // The client certificate is evaluated for each request. Session resumption is disabled: with TLS 1.3 a client
+      // could start a session with a host that trusts its certificate and resume it with a host that does not.
       ...(isAsking ? { requestCert: true, rejectUnauthorized: false, secureOptions: constants.SSL_OP_NO_TICKET } : {}),
       ALPNProtocols: ['h2', 'http/1.1'],
       minVersion: 'TLSv1.2',
@@ -170,7 +176,8 @@ export class Door {
       const serverName = typeof name === 'string' && name !== '' ? { serverName: name.toLowerCase() } : {};
       const trust = this.#asked.get(keyOf(socket));
       const client = trust && { client: knownClient(socket, trust) };
-      // The table may have changed during the handshake: then it is not known by which authorities the client was checked.
+      // If the routing table changed during the handshake, it is unknown which CAs the client certificate was verified
+      // against.
       const isOutdated = isAsking && trust !== trustFor(port, serverName.serverName ?? '');
       if (isOutdated || (trust?.isRequired === true && client?.client.verdict !== 'SUCCESS')) socket.destroy();
       else welcome(socket, { ...origin, isSecure: true, ...serverName, ...client });

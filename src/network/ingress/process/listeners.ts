@@ -1,4 +1,7 @@
-/** The ports of the proxy: two for Ingresses, and those of the table's listeners, which open and close while connections continue. */
+/**
+ * The proxy's listening ports: two for Ingresses, plus those of the Gateway listeners in the routing table, which are
+ * opened and closed without interrupting connections.
+ */
 import { closeSync } from 'node:fs';
 import type { Listener } from '#src/network/ingress/route.ts';
 import { createDatagrams } from './datagrams.ts';
@@ -22,13 +25,16 @@ export interface Doors {
 
 export function createDoors(
   options: Omit<DoorOptions, 'isSecure'> & {
-    /** Called with the reason for each port that is not open, by port. */
+    /** Called with the reason why each failed port is not open, keyed by port number. */
     onProblems: (problems: Record<string, string>) => void;
     /** Called when a port of a listener has been opened. */
     onOpened: (door: OpenDoor) => void;
     /** Called when a port accepts no more clients; the requests of connected clients may finish. */
     onClosed: (port: number) => void;
-    /** Filled before `open`, which closes the sockets that the table has no use for. */
+    /**
+     * Sockets inherited from the previous proxy. The map is filled before `open`, which closes the sockets that the
+     * routing table does not need.
+     */
     inherited: Inherited;
   },
 ): Doors {
@@ -39,9 +45,9 @@ export function createDoors(
   let ports: Ports = { http: 0, https: 0 };
   let host: string | undefined;
   let wanted: readonly Listener[] = [];
-  /** Undefined until the first report. */
+  /** The port problems that were last reported; undefined until the first report. */
   let problems: Record<string, string> | undefined;
-  /** Ports are changed one call after the other. */
+  /** The last pending change of the ports. Changes are chained so that they run one at a time. */
   let last: Promise<void> = Promise.resolve();
   let isClosed = false;
 

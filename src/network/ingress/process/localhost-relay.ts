@@ -1,6 +1,6 @@
 /**
- * Relays connections from 127.0.0.1 to the proxy's own ports. The nodes of a local cluster open the same two ports with
- * SO_REUSEPORT, so these answer while any node runs.
+ * Relays connections from 127.0.0.1 to the proxy's own ports. All nodes of a local cluster open the same two localhost
+ * ports with SO_REUSEPORT, so the ports respond as long as any node is running.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
@@ -9,7 +9,7 @@ import type { Ports } from './listen.ts';
 const CONNECTIONS_MAX = 10_000;
 
 export interface LocalhostRelay {
-  /** Tries again to open a port that another program had; `kontiki up` warns of that. */
+  /** Retries opening a port that another program was using. `kontiki up` warns about such a port. */
   check(): void;
   /** Stops accepting clients. */
   close(): void;
@@ -28,7 +28,7 @@ export async function relayFromLocalhost(from: Ports, to: { host: string; ports:
     isOpening = true;
     for (const { port, server } of relays.filter((relay) => !relay.server.listening)) {
       server.listen({ host: '127.0.0.1', port, reusePort: true, exclusive: true });
-      await once(server, 'listening').catch(() => undefined); // `check` tries again.
+      await once(server, 'listening').catch(() => undefined); // If listening fails, `check` retries.
       if (isClosed) server.close();
     }
     isOpening = false;
@@ -52,7 +52,7 @@ function relayServer(host: string, port: number): Server {
     pipe(proxy, client);
   });
   server.maxConnections = CONNECTIONS_MAX;
-  // A failed accept, as without file descriptors, loses one client and must not end the proxy.
+  // A failed accept, for example when file descriptors run out, loses one client and must not crash the proxy.
   return server.on('error', () => undefined);
 }
 

@@ -1,10 +1,10 @@
-/** Checks names and passwords of clients against those in a Secret. */
+/** Checks clients' basic authentication user names and passwords against those in a Secret. */
 import { createHash } from 'node:crypto';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type Request, valueOf } from './downstream.ts';
 import { isPassword } from './passwords.ts';
 
-/** The most password checks at once, since a single one keeps the processor busy for long. */
+/** The maximum number of concurrent password checks, since each one uses a lot of CPU time. */
 const CHECKS_MAX = 8;
 
 export interface Logins {
@@ -12,9 +12,12 @@ export interface Logins {
 }
 
 export function createLogins(): Logins {
-  /** Valid logins, so that a page with many pictures does not cost a hash for each. */
+  /** A cache of valid logins, so that a page with many images does not cost one password hash per request. */
   const known = new BoundedCache<string, true>({ bytesMax: MIB / 2 });
-  /** The checks under way. The many requests of one page share theirs: none of them may be refused for the others. */
+  /**
+   * Password checks in progress. Concurrent requests with the same login share one check, so that the requests of a
+   * single page cannot exceed `CHECKS_MAX`.
+   */
   const checks = new Map<string, Promise<boolean>>();
 
   return {

@@ -1,12 +1,15 @@
-/** Sums up metrics in Prometheus' text format that several workers have counted. Pure. */
+/** Sums the metrics of several workers, given in Prometheus text format. Pure. */
 
 interface Family {
-  /** The lines with its help and type. */
+  /** The HELP and TYPE lines of the metric family. */
   head: string[];
   series: Map<string, number>;
 }
 
-/** Every series of the result is the sum of those with the same name and labels. Gauges of processes that have ended do not count. */
+/**
+ * Sums the series that have the same name and labels. With `withGauges: false` gauges are left out, as is needed for
+ * processes that have exited.
+ */
 export function summed(texts: readonly string[], { withGauges = true } = {}): string {
   const families = new Map<string, Family>();
   for (const text of texts) {

@@ -1,4 +1,7 @@
-/** Sends copies of requests to other Services. Their answers are dropped, and a copy never delays the request itself. */
+/**
+ * Request mirroring: sends copies of requests to other Services. Their responses are discarded, and a copy never delays
+ * the original request.
+ */
 import type { Balancer } from './balance.ts';
 import type { Caller, Link, PodRequest } from './pod-link.ts';
 import type { Pods } from './pods.ts';
@@ -6,14 +9,17 @@ import type { Pods } from './pods.ts';
 export interface Copy {
   write(slice: Buffer): void;
   end(): void;
-  /** Aborts the copy, since the request itself was not sent completely. */
+  /** Aborts the mirrored request, because the original request was not sent completely. */
   drop(): void;
 }
 
 export interface Copies {
-  /** Returns undefined if the pool has no Pod, or if too many copies are under way. */
+  /**
+   * Starts a mirrored request. Returns undefined if the pool has no Pod, or if too many mirrored requests are in
+   * progress.
+   */
   send(balancer: Balancer, pool: string, request: PodRequest): Copy | undefined;
-  /** Called every second. */
+  /** Aborts mirrored requests that have taken too long. Called every second. */
   check(nowMs: number): void;
 }
 
@@ -28,7 +34,7 @@ export function createCopies(pods: Pods): Copies {
       try {
         link = pods.take(target.endpoint, target.pool, request.host, true);
       } catch {
-        return undefined; // The pool cannot be reached. Requests to the pool itself report that.
+        return undefined; // The pool is unreachable. Regular requests to that pool report the error, so it is ignored here.
       }
       const copy = follow(link, request, () => under.delete(copy));
       under.set(copy, performance.now());
@@ -44,7 +50,7 @@ const COPIES_MAX = 1000;
 
 const COPY_MS_MAX = 60_000;
 
-/** The most bytes of a body that wait for a slow Pod; beyond that the copy is aborted. */
+/** The maximum number of body bytes buffered for a slow Pod; beyond that the mirrored request is aborted. */
 const WAITING_BYTES_MAX = 1024 ** 2;
 
 function follow(link: Link, request: PodRequest, over: () => void): Copy {

@@ -1,14 +1,14 @@
 /**
- * Writes responses to a client in as few writes as possible. Body bytes are copied, since they are in a buffer that all reads
- * from Pods share. The copies are reused once the client's socket has taken them; as garbage they would fill the memory
- * between two collections.
+ * Writes responses to a client in as few writes as possible. Body bytes are copied, because they arrive in a buffer
+ * shared by all reads from Pods. The copy buffers are reused once the client's socket has written them; otherwise they
+ * would pile up in memory between garbage collections.
  */
 import type { Socket } from 'node:net';
 import { chunkOf, JOINED_BYTES_MAX, LAST_CHUNK } from './body.ts';
 
-/** The most bytes that come with one read. */
+/** The size of a copy buffer: the maximum number of bytes that one read returns. */
 const COPY_BYTES = 65_536;
-/** The most copies that are kept for later, of all clients together. */
+/** The maximum number of free buffers kept for reuse, across all clients. */
 const COPIES_MAX = 32;
 const NONE: readonly Buffer[] = [];
 
@@ -16,25 +16,28 @@ const free: Buffer[] = [];
 
 export class Outbox {
   readonly #socket: Socket;
-  /** The copies that the socket may still read. */
+  /** The buffers that the socket may still be reading from. */
   #lent: readonly Buffer[] = NONE;
-  /** The head of an answer; it waits here to be sent together with the first bytes of the body. */
+  /** The response head, held back so that it is sent together with the first bytes of the body. */
   #head = '';
   #isChunked = false;
-  /** The last chunk. It waits, since the end of many answers follows at once: then both are sent in one write. */
+  /**
+   * The most recent chunk. It is held back because the end of a response often follows at once, and both can then be
+   * sent in one write.
+   */
   #chunk: Buffer | undefined;
 
   constructor(socket: Socket) {
     this.#socket = socket;
   }
 
-  /** Takes the head of an answer. */
+  /** Starts a response with the given head. */
   begin(head: string, isChunked: boolean): void {
     this.#head = head;
     this.#isChunked = isChunked;
   }
 
-  /** Takes a slice of the body. Returns false if the client cannot take more now. */
+  /** Writes a slice of the body. Returns false if the client's socket is full. */
   write(slice: Buffer): boolean {
     const before = this.#head;
     this.#head = '';
@@ -44,7 +47,7 @@ export class Outbox {
     return this.#chunk === undefined ? this.#send(before, slice, true) : isTaken;
   }
 
-  /** Sends what waits. Returns false if the client cannot take more now. */
+  /** Sends all buffered data. Returns false if the client's socket is full. */
   flush(): boolean {
     const chunk = this.#chunk;
     this.#chunk = undefined;
@@ -54,7 +57,7 @@ export class Outbox {
     return text === '' || this.#socket.write(text, 'latin1');
   }
 
-  /** Ends the answer. */
+  /** Ends the response. */
   end(): void {
     const chunk = this.#chunk;
     const text = `${this.#head}${this.#isChunked ? LAST_CHUNK : ''}`;
@@ -88,9 +91,12 @@ export class Outbox {
     return isTaken;
   }
 
-  /** Takes back the copies if the socket has written everything. Call this periodically, and when the socket drains. */
+  /**
+   * Returns the buffers to the free list if the socket has written everything. Call this periodically, and when the
+   * socket drains.
+   */
   settle(): void {
-    // The system may still read from the copies of a socket that was closed under its last write.
+    // If a socket was closed during its last write, the kernel may still read from its buffers, so they are not reused.
     if (this.#lent === NONE || this.#socket.writableLength > 0 || this.#socket.destroyed) return;
     for (const copy of this.#lent) if (free.length < COPIES_MAX) free.push(copy);
     this.#lent = NONE;

@@ -1,6 +1,6 @@
 /**
- * Forwards connections without reading what is in them: TLS that the Pod decrypts, TLS that ends here, and plain TCP. The Pod gets the client's
- * bytes unchanged.
+ * Forwards connections without parsing their content: TLS that the Pod terminates, TLS that the proxy terminates, and
+ * plain TCP. The Pod receives the client's bytes unchanged.
  */
 import { connect, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -19,7 +19,7 @@ const EMPTY = Buffer.alloc(0);
 
 /** A connection that was forwarded, for the access log. */
 export interface Passed extends Outcome {
-  /** By default TLS. */
+  /** The protocol of the connection; TLS if absent. */
   protocol?: 'TCP';
   address: string;
   /** The server name that the client asked for; '' if it named none. */
@@ -31,18 +31,18 @@ export interface Passed extends Outcome {
 }
 
 export interface Passage {
-  /** Returns whether the connection belongs to a listener that forwards it unopened; then it has been taken. */
+  /** Takes over the connection if it belongs to a passthrough listener, and returns whether it did. */
   take(
     socket: Socket,
     bytes: Buffer,
     origin: Origin,
     by: { places: Places; balancer: Balancer; isForIngresses: boolean },
   ): boolean;
-  /** Whether any connection of this kind is open. */
+  /** Whether any passthrough connection is open. */
   readonly isBusy: boolean;
 }
 
-/** `note` is called when a connection has ended. */
+/** Creates the forwarder for passthrough connections. `note` is called when a connection has closed. */
 export function createPassage(
   note: (passed: Passed) => void,
   certificateToOpen: (door: number, name: string) => Ready | undefined,
@@ -78,13 +78,13 @@ export function createPassage(
   };
 }
 
-/** Decrypts the connection. `bytes` were read from it already. */
+/** Terminates TLS on the connection. `bytes` are those already read from it. */
 function openedFrom(socket: Socket, bytes: Buffer, ready: Ready | undefined): TLSSocket {
   socket.unshift(bytes);
   const opened = new TLSSocket(socket, {
     isServer: true,
     ...(ready === undefined ? {} : { secureContext: ready.context }),
-    // What is spoken inside is a matter of the client and the Pod.
+    // The application protocol is up to the client and the Pod, so the client's first ALPN choice is accepted.
     ALPNCallback: ({ protocols }) => protocols[0],
   });
   const late = setTimeout(() => opened.destroy(), HANDSHAKE_MS_MAX);
@@ -96,7 +96,10 @@ function openedFrom(socket: Socket, bytes: Buffer, ready: Ready | undefined): TL
   return opened;
 }
 
-/** `bytes` were read from the client already. If there is no Pod, the client's connection is closed. `done` is called once, at the end. */
+/**
+ * Pipes a client connection to a Pod, or closes it if there is no Pod. `bytes` are those already read from the client.
+ * `done` is called once, at the end.
+ */
 function passThrough(
   client: Socket,
   bytes: Buffer,

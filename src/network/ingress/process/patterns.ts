@@ -1,4 +1,4 @@
-/** Compiles the regular expressions of the table. The engine is loaded with the first route that has one. */
+/** Compiles the regular expressions of the routing table. The regex engine is loaded when the first route needs it. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Regexp } from '#src/base/re2.ts';
 import type { Pattern } from '#src/network/ingress/match.ts';
@@ -8,7 +8,7 @@ import type { Route } from '#src/network/ingress/route.ts';
 const compiledBytes = (pattern: string): number => 2048 + 128 * pattern.length;
 
 interface Patterns {
-  /** Must be called with new routes before requests take them. */
+  /** Prepares the patterns of new routes. Must be called before requests are matched against those routes. */
   prepare(routes: Iterable<Route | null>): Promise<void>;
   compile: (pattern: string) => Pattern;
 }

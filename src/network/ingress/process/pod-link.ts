@@ -1,4 +1,4 @@
-/** The connection of one request to a Pod, for either protocol. */
+/** The interface of the connection that carries one request to a Pod, over HTTP/1 or HTTP/2. */
 import type { Field, HeadFields } from '#src/network/ingress/head.ts';
 import type { Answer } from './downstream.ts';
 
@@ -8,7 +8,7 @@ export interface PodRequest {
   /** The path and the query. */
   target: string;
   host: string;
-  /** All fields except X-Request-ID, which differs from request to request. */
+  /** All header fields except X-Request-ID, which differs from request to request. */
   fields: HeadFields;
   /** The value of X-Request-ID; undefined if it is among the fields. */
   id: string | undefined;
@@ -17,48 +17,54 @@ export interface PodRequest {
   takesTrailers: boolean;
 }
 
-/** The user of a link, which receives the Pod's events. */
+/** The receiver of the events on a connection to a Pod, such as the response head and body. */
 export interface Caller {
   readonly method: string;
   /** The Pod has accepted the connection. This is not called for a link that is connected from the start. */
   connected(): void;
   head(answer: Answer): void;
-  /** An informational answer came, such as 103 with early hints; the answer itself follows. */
+  /** Called for an informational (1xx) response, such as 103 Early Hints; the final response follows. */
   informed(status: number, fields: HeadFields): void;
-  /** The bytes are valid only during this call. */
+  /** Called with a slice of the response body. The bytes are valid only during this call. */
   slice(slice: Buffer): void;
-  /** All bytes received so far have been handed over. */
+  /** Called when all bytes received so far have been delivered. */
   pausing(): void;
   done(trailers?: readonly Field[]): void;
-  /** The answer will not be finished. `why` is for logs. */
+  /** Called when the response cannot be completed. `why` is the reason, for logs. */
   failed(why: string): void;
-  /** The Pod can take more bytes. */
+  /** Called when the Pod's connection can accept more bytes. */
   podDrained(): void;
 }
 
 export interface Link {
   caller: Caller | undefined;
   readonly isConnected: boolean;
-  /** Whether the Pod cannot have acted on the request. */
+  /** True if it is certain that the Pod has not acted on the request. */
   readonly isUnseen: boolean;
-  /** Whether the connection has served a request before: then the Pod may close it at any moment. */
+  /** Whether the connection has served a request before, in which case the Pod may close it at any moment. */
   readonly isUsed: boolean;
   ask(request: PodRequest): void;
-  /** Returns false if the caller must wait for `podDrained`. */
+  /** Writes a slice of the request body. Returns false if the caller must wait for `podDrained`. */
   write(slice: Buffer): boolean;
   /** Ends the body of the request. */
   end(trailers?: readonly Field[]): void;
   pause(): void;
   resume(): void;
-  /** From now on bytes pass unchanged in both directions. */
+  /** Turns the connection into a tunnel, in which bytes pass unchanged in both directions. */
   openTunnel(): void;
-  /** The caller no longer needs the link. `mayServe` is true if the request and the answer are complete, so that it may be reused. */
+  /**
+   * Releases the connection. `mayServe` is true if the request and the response are complete, so that the connection
+   * may be reused.
+   */
   release(mayServe: boolean): void;
   fail(why: string): void;
 }
 
-/** A clock for timeouts of whole seconds. To read the system's clock would cost more than forwarding a slice of a body. */
+/**
+ * The tick interval of the coarse clock used for timeouts of whole seconds. Reading the system clock would cost more
+ * than forwarding a slice of a body.
+ */
 export const TICK_MS = 1000;
 
-/** `nowMs` is up to one tick old, and older after the process was paused. */
+/** The coarse clock. `nowMs` is up to one tick old, or older after the process was paused. */
 export const pace = { nowMs: performance.now() };

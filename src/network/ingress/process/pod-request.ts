@@ -1,4 +1,6 @@
-/** Builds the request for the Pod: path, host and fields, with all changes that the route asks for. */
+/**
+ * Builds the request that is sent to the Pod: path, host and header fields, with all changes that the route specifies.
+ */
 import { type Field, HeadFields, isAboutConnection } from '#src/network/ingress/head.ts';
 import { changedFields } from '#src/network/ingress/header-changes.ts';
 import type { Pattern } from '#src/network/ingress/match.ts';
@@ -7,7 +9,10 @@ import { isWholeUrl, type Handling, type HeaderChange } from '#src/network/ingre
 import { field, type Memo, type Origin, type Request } from './downstream.ts';
 import type { PodRequest } from './pod-link.ts';
 
-/** Only the proxy may set these fields. Some name another path, with which a client could get past the rules. */
+/**
+ * Headers that only the proxy may set. Some of them name an alternative path, which a client could use to bypass the
+ * rules.
+ */
 const OURS = new Set([
   ...['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto', 'x-forwarded-scheme'],
   ...['x-forwarded-prefix', 'x-scheme', 'x-real-ip', 'x-original-forwarded-for', 'forwarded', 'proxy'],
@@ -21,7 +26,7 @@ interface Facts {
   port: number;
   handling: Handling;
   id: string;
-  /** Fields that the external authentication returned. */
+  /** Header fields returned by the external authentication service. */
   more: readonly Field[];
   compile: (pattern: string) => Pattern;
 }
@@ -31,7 +36,7 @@ export function podRequestFor(request: Request, facts: Facts): PodRequest {
   const { method, authority, host, length, upgrade, takesTrailers = false } = request;
   let { sent } = memo;
   const decides = changesFields(handling) || request.underscored !== undefined ? handling : UNCHANGED;
-  // The next request of a connection often has the same fields.
+  // The next request on a connection often has the same header fields, so the result is memoized.
   if (sent === undefined || sent.handling !== decides || sent.port !== port || more.length > 0) {
     sent = {
       handling: decides,
@@ -63,7 +68,10 @@ export function changedRequest(request: PodRequest, change: HeaderChange): PodRe
   return { ...request, id: undefined, host: named ?? host, fields: new HeadFields(kept) };
 }
 
-/** Stands for all routes that do not change the fields, so that requests for several of them share a memo. */
+/**
+ * The memo key for all routes that do not change header fields, so that requests for different such routes share one
+ * memo.
+ */
 const UNCHANGED: Handling = {};
 
 const changesFields = ({ upstreamHost, external, basic, forwardedPrefix }: Handling): boolean =>
@@ -76,7 +84,7 @@ function fieldsFor(request: Request, { origin, port, handling, more }: Facts): H
   const isKept = (key: string): boolean =>
     !OURS.has(key) && (key !== 'authorization' || handling.basic === undefined) && hidden?.includes(key) !== true;
   for (const one of request.fields) if (isKept(one.key)) fields.push(one);
-  // No program that speaks gRPC takes an underscore for a hyphen.
+  // Headers with underscores are safe for gRPC backends, because no gRPC server treats an underscore as a hyphen.
   if (request.underscored !== undefined && (handling.keepsUnderscores === true || handling.isGrpc === true))
     for (const one of request.underscored) {
       const alike = one.key.replaceAll('_', '-');
@@ -97,7 +105,10 @@ function fieldsFor(request: Request, { origin, port, handling, more }: Facts): H
   return new HeadFields(fields);
 }
 
-/** Returns the path and the query for the Pod. A rewritten one may be a whole URL, to which the client is redirected. */
+/**
+ * Returns the path and query to send to the Pod. A rewritten target may be an absolute URL, to which the client is
+ * redirected.
+ */
 export function targetFor(target: string, handling: Handling, compile: (pattern: string) => Pattern): string {
   const { rewrite, pathChange } = handling;
   if (rewrite === undefined && pathChange === undefined) return target;

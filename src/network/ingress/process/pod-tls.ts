@@ -5,7 +5,10 @@ import { namedAs, trustIn } from '#src/drivers/trust.ts';
 import type { Trust } from '#src/network/ingress/route.ts';
 
 export interface PodTls {
-  /** Connections with the same key were checked in the same way, so a request may reuse any of them. */
+  /**
+   * Identifies the verification settings. Connections with the same key were verified in the same way, so a request may
+   * reuse any of them.
+   */
   key: string;
   options: ConnectionOptions;
 }
@@ -13,7 +16,10 @@ export interface PodTls {
 const known = new WeakMap<Trust, PodTls>();
 const ALT_NAME = /([A-Za-z][\w ]*):("(?:[^"\\]|\\.)*"|[^,]*)(?:, |$)/g;
 
-/** `host` is sent as the server name, since a Pod may have several certificates. @throws if the authorities are not valid certificates */
+/**
+ * Returns the TLS settings for a connection to a Pod. `host` is sent as the server name, since a Pod may have several
+ * certificates. @throws if the CA certificates are invalid
+ */
 export function podTlsOf(trust: Trust | undefined, host: string): PodTls {
   if (trust === undefined) {
     // No public authority signs the certificates of Pods, so without a `trust` they are not checked.

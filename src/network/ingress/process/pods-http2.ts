@@ -9,12 +9,15 @@ import { fieldsOf, headersOf } from './answers.ts';
 import type { Caller, Link, PodRequest } from './pod-link.ts';
 import type { PodTls } from './pod-tls.ts';
 
-/** The most requests at once on a session; the Pod may allow fewer. */
+/** The maximum number of concurrent requests on a session; the Pod may allow fewer. */
 const STREAMS_MAX = 100;
 const IDLE_MS_MAX = 60_000;
-/** The most bytes of one answer that wait in the proxy for a slow client. */
+/** The maximum number of bytes of one response that the proxy buffers for a slow client. */
 const WINDOW_BYTES = 256 * 1024;
-/** If a request is aborted after the Pod was silent for this long, its session takes no new requests: the Pod's machine may be gone. */
+/**
+ * If a request is aborted after the Pod has sent nothing for this long, the session accepts no new requests, because
+ * the Pod's machine may be down.
+ */
 const SILENT_MS_MAX = 5000;
 
 class Session {
@@ -98,7 +101,8 @@ class StreamLink implements Link {
     } catch (error) {
       this.#session.streams -= 1;
       this.#isRefused = true;
-      // The caller is not ready for `failed` before this call has returned.
+      // The failure is reported on the next tick, because the caller cannot handle `failed` before this call has
+      // returned.
       process.nextTick(() => this.fail(messageOf(error)));
     }
   }
@@ -139,7 +143,7 @@ class StreamLink implements Link {
       this.caller = undefined;
       caller?.done(this.#trailers);
     });
-    stream.on('error', () => undefined); // The `close` event follows.
+    stream.on('error', () => undefined); // Errors are handled in the `close` event, which follows.
     stream.on('close', () => {
       session.streams -= 1;
       this.#isRefused = stream.rstCode === constants.NGHTTP2_REFUSED_STREAM;
@@ -196,7 +200,7 @@ export class Sessions {
     return new StreamLink(session);
   }
 
-  /** Called every second. */
+  /** Closes idle sessions. Called every second. */
   check(nowMs: number): void {
     for (const [key, sessions] of this.#all) {
       const kept = sessions.filter((one) => {

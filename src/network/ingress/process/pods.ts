@@ -25,15 +25,18 @@ const WITH_BODY = new Set(['POST', 'PUT', 'PATCH']);
 
 type Head = Answer & { isLast: boolean };
 
-/** The head of an earlier answer. */
+/** The cached head of an earlier response. */
 interface Known {
   bytes: Buffer;
-  /** The method that was answered. */
+  /** The method of the request that this head responded to. */
   method: string;
   head: Head;
 }
 
-/** Whether the lines of a head end with a line feed alone. Simple programs write that; nginx reads it, too (RFC 9112 §2.2). */
+/**
+ * Whether the lines of a head end in a bare LF instead of CRLF. Simple servers send such lines, and nginx accepts them
+ * too (RFC 9112 §2.2).
+ */
 const hasBareFeeds = (bytes: Buffer): boolean => bytes[bytes.indexOf(LF) - 1] !== CR;
 
 /** Returns the position after the empty line at the end of a head, or -1. */
@@ -122,7 +125,8 @@ export class PodLink implements Link {
 
   #take(chunk: Buffer): void {
     if (this.caller === undefined) {
-      // The Pod sent bytes without a request: they could be taken for the answer to the next one.
+      // The Pod sent bytes without a request. They could be mistaken for the response to the next request, so the
+      // connection is closed.
       this.#socket.destroy();
       return;
     }
@@ -147,7 +151,7 @@ export class PodLink implements Link {
         this.fail(`its answer cannot be read: ${head.why}`);
         return;
       }
-      // Other 1xx answers are only informational: the real answer follows.
+      // A 1xx response other than 101 is only informational: the final response follows.
       if (head.status < 200 && head.status !== 101) {
         this.caller.informed(head.status, head.fields);
         continue;
@@ -157,21 +161,24 @@ export class PodLink implements Link {
     this.#takeBody(rest);
   }
 
-  /** Pods often give many answers with the same head, so the last one is remembered. */
+  /**
+   * Returns the cached head if the response starts with the same bytes. Pods often send many responses with the same
+   * head.
+   */
   #knownHead(bytes: Buffer, method: string): Known | undefined {
     const last = this.#last;
     if (last === undefined || last.method !== method || last.bytes.length > bytes.length) return undefined;
     return last.bytes.compare(bytes, 0, last.bytes.length) === 0 ? last : undefined;
   }
 
-  /** `bytes` are a head and the empty line at its end. */
+  /** Parses a response head. `bytes` include the empty line at its end. */
   #read(bytes: Buffer, method: string): Head | Refusal {
     const text = bytes.toString('latin1');
     const lines = hasBareFeeds(bytes) ? text.replaceAll(/\r?\n/g, '\r\n') : text;
     const head = parseResponse(lines.slice(0, -4), method);
     if (isRefusal(head)) return head;
     const made = { ...head, fields: new HeadFields(head.fields) };
-    // After an informational answer the real one follows.
+    // Only the head of a final response is cached, not that of an informational one.
     if (head.status >= 200) this.#last = { bytes: Buffer.from(bytes), method, head: made };
     return made;
   }
@@ -219,7 +226,7 @@ export class PodLink implements Link {
   }
 
   #end(): void {
-    // Some bodies end only with the connection.
+    // A body without a declared length ends when the connection closes.
     if (this.#body?.isOpenEnded === true) this.#finish();
     else this.fail('it closed the connection');
   }
@@ -229,12 +236,15 @@ export class Pods {
   readonly #idle = new Map<string, PodLink[]>();
   #sessions: Sessions | undefined;
 
-  /** Call this before the first request to a pool that speaks HTTP/2. */
+  /** Loads HTTP/2 support. Call this before the first request to a pool that uses HTTP/2. */
   async prepareHttp2(): Promise<void> {
     this.#sessions ??= new (await import('./pods-http2.ts')).Sessions();
   }
 
-  /** Returns an idle connection or a new one; with `isFresh` always a new one for HTTP/1. @throws if the pool's trust cannot be read */
+  /**
+   * Returns an idle connection or a new one; with `isFresh`, an HTTP/1 connection is always new. @throws if the pool's
+   * CA certificates cannot be parsed
+   */
   take(endpoint: Endpoint, pool: Pick<Pool, 'protocol' | 'trust'>, host: string, isFresh: boolean): Link {
     const isSecure = pool.protocol === 'https' || pool.protocol === 'h2';
     const tls = isSecure ? podTlsOf(pool.trust, host) : undefined;
@@ -256,7 +266,7 @@ export class Pods {
     else those.push(link);
   }
 
-  /** Called every second. */
+  /** Closes connections that have been idle for too long. Called every second. */
   check(nowMs: number): void {
     this.#sessions?.check(nowMs);
     for (const [key, links] of this.#idle) {

@@ -1,8 +1,11 @@
-/** Reads the PROXY protocol, versions 1 and 2, with which a load balancer names the client at the start of a connection. Pure. */
+/**
+ * Parses the PROXY protocol, versions 1 and 2, with which a load balancer passes the client's address at the start of a
+ * connection. Pure.
+ */
 import { isIP } from 'node:net';
 
 export interface Proxied {
-  /** Undefined if the load balancer connects on its own behalf, as for a health check. */
+  /** The client's address; undefined if the load balancer connects on its own behalf, as for a health check. */
   client: { address: string; port: number } | undefined;
   /** The index of the first byte after the header. */
   end: number;
@@ -15,7 +18,10 @@ const V2_HEAD_BYTES = 16;
 const IPV4_TCP = 0x11;
 const IPV6_TCP = 0x21;
 
-/** 'none' if the connection begins with something else; 'more' if more bytes are needed to tell. */
+/**
+ * Parses a PROXY header. Returns 'none' if the connection starts with something else, and 'more' if more bytes are
+ * needed to decide.
+ */
 export function readProxied(bytes: Buffer): Proxied | 'none' | 'more' | 'broken' {
   for (const [start, read] of [
     [V1_START, readText],

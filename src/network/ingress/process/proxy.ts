@@ -1,7 +1,9 @@
 /**
- * The proxy for traffic from outside. It is a companion process, which the node restarts if it dies. While the node itself
- * restarts, as in an upgrade, the proxy serves its last table, and then hands its listening sockets to the new node's proxy.
- * Owns: its ports, and the further workers that share them. All it knows of the cluster is the table that it was given.
+ * The ingress proxy, which handles traffic from outside the cluster. It is a helper process that the node restarts if
+ * it dies. While the node itself restarts, as in an upgrade, the proxy keeps serving its last routing table, and then
+ * hands its listening sockets to the new node's proxy.
+ * Owns: its ports, and the additional workers that share them. Its only information about the cluster is the routing
+ * table that it was given.
  * Imports: std, Node. Never: the API, the node's ports.
  * Read next: ../announce.ts (the node's messages), serving.ts (what a worker does), workers.ts (several workers).
  */
@@ -20,14 +22,17 @@ import { createServing } from './serving.ts';
 type Listen = Extract<ToProxy, { type: 'listen' }>;
 
 const METRICS_EVERY_TICKS = 5;
-/** A proxy without a node learns of no change, so it ends after this many seconds. `kontiki upgrade` waits as long for a node. */
+/**
+ * A proxy whose node has exited receives no more changes, so it exits after this many seconds. `kontiki upgrade` waits
+ * equally long for a node.
+ */
 const ALONE_TICKS_MAX = 120;
 
 export interface IngressProxy {
   take(message: ToProxy): Promise<void>;
-  /** The node has exited without ending this proxy, and will probably be started again. */
+  /** Called when the node has exited without stopping this proxy, and will probably be restarted. */
   nodeExited(): void;
-  /** For tests: port 0 means any free port. */
+  /** Opens the given ports, for tests. Port 0 means any free port. */
   listenOn(ports: Ports, host: string, settings?: ProxySettings & { logFile?: string }): Promise<Ports>;
 }
 
@@ -73,7 +78,8 @@ export function createIngressProxy(
   async function use(change: Change): Promise<void> {
     const others = crew?.use(change);
     await serving.use(change);
-    // The node sends the next change when all have this one: until then its changes become one.
+    // The node sends the next change only after all workers have applied this one; until then it merges its changes
+    // into one.
     await others;
   }
 
@@ -86,7 +92,7 @@ export function createIngressProxy(
     serving.end(isHandedOver);
   }
 
-  /** Without a handover clients are refused for a moment, which is no reason to refuse them for good. */
+  /** Logs a failed handover. It only makes the proxy refuse clients briefly, so it is not treated as fatal. */
   const warn = (error: unknown): undefined => {
     send({ type: 'log', level: 'warn', message: `the ports are closed during a restart: ${messageOf(error)}` });
   };
@@ -117,9 +123,12 @@ export function createIngressProxy(
     send({ type: 'listening', ...found });
   }
 
-  /** Ports are to be opened when the first table is there. */
+  /** A `listen` message that is deferred until the first routing table arrives. */
   let waiting: Listen | undefined;
-  /** Messages are handled in their order: the workers must exist when a table comes. */
+  /**
+   * The last pending message. Messages are handled in order, because the workers must exist when a routing table
+   * arrives.
+   */
   let last: Promise<void> = Promise.resolve();
 
   return {
@@ -143,7 +152,8 @@ export function createIngressProxy(
     nodeExited() {
       if (offer?.isOpen() !== true) return end();
       aloneSinceTick = ticks;
-      // The other nodes of a local cluster share these ports, and have a current table.
+      // The localhost relay is closed, because the other nodes of a local cluster share its ports and have an
+      // up-to-date routing table.
       relay?.close();
     },
     async listenOn(wanted, host, settings = {}) {

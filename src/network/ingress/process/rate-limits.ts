@@ -3,13 +3,13 @@ import { MIB } from '#src/base/bounded-cache.ts';
 import { RateLimiter } from '#src/base/rate-limiter.ts';
 import type { Limits } from '#src/network/ingress/route.ts';
 
-/** Enough for the 50,000 clients that were heard last. */
+/** The cache size, which is enough for the 50,000 most recently seen clients. */
 const CLIENTS_BYTES_MAX = 32 * MIB;
 
-/** Where several workers share the limits, the answer comes later. */
+/** Per-client rate and concurrency limits. If several workers share the limits, the methods return promises. */
 export interface Rates {
   mayPass(limits: Limits, client: string): boolean | Promise<boolean>;
-  /** Counts a request that is under way. Returns whether the limit allows it. */
+  /** Counts a request as in progress. Returns whether the concurrency limit allows it. */
   enter(limits: Limits, client: string): boolean | Promise<boolean>;
   leave(client: string): void;
 }

@@ -1,12 +1,12 @@
 /**
- * All reads of clients and Pods without TLS go into one buffer, so that a read allocates nothing. The bytes are valid only during the call
- * that brings them: what is needed for longer is copied.
+ * All non-TLS reads from clients and Pods go into one shared buffer, so that a read allocates nothing. The bytes are
+ * valid only during the callback that delivers them; data that is needed for longer must be copied.
  */
 import { type OnReadOpts, Socket } from 'node:net';
 
 const READ = Buffer.allocUnsafeSlow(65_536);
 
-/** For the option `onread` of a new connection. */
+/** Returns the `onread` option that makes a new outgoing connection read into the shared buffer. */
 export const readingTo = (take: (bytes: Buffer) => void): Reading => ({
   buffer: READ,
   callback: (bytes) => {
@@ -20,8 +20,9 @@ interface Reading extends OnReadOpts {
 }
 
 /**
- * Node has the option `onread` for connections that it opens, and not for those that it accepts. It keeps the option in fields with these
- * names, so they are set here. In a version of Node without them, connections that are accepted are read as usual.
+ * Node offers the `onread` option for outgoing connections but not for accepted ones. It stores the option in internal
+ * symbol fields with these names, so they are set directly. On a Node version without these fields, accepted
+ * connections are read as usual.
  */
 const fields = new Map(Object.getOwnPropertySymbols(new Socket()).map((one) => [one.description, one]));
 const BUFFER = fields.get('kBuffer');
@@ -29,7 +30,10 @@ const CALLBACK = fields.get('kBufferCb');
 
 type Inner = Record<symbol, unknown> & { _handle?: { useUserBuffer?: (buffer: Uint8Array) => void } | null };
 
-/** Call this for a connection without TLS that was accepted a moment ago, before anything was read from it. */
+/**
+ * Makes an accepted non-TLS connection read into the shared buffer. Call this right after the accept, before anything
+ * has been read.
+ */
 export function readAccepted(socket: Socket, take: (bytes: Buffer) => void): void {
   const inner = socket as unknown as Inner;
   if (BUFFER === undefined || CALLBACK === undefined || inner._handle?.useUserBuffer === undefined) {

@@ -1,4 +1,4 @@
-/** Answers that redirect clients. */
+/** Builds redirect responses. */
 import type { Pattern } from '#src/network/ingress/match.ts';
 import { changedPath } from '#src/network/ingress/path.ts';
 import { type Handling, isWholeUrl } from '#src/network/ingress/route.ts';
@@ -14,13 +14,16 @@ export const redirectTo = (location: string, status: number): Reply => ({
   fields: [field('Location', location)],
 });
 
-/** Redirects to the same URL with TLS. `port` is the proxy's own; clients of a balancer in front use the balancer's. */
+/**
+ * Redirects to the same URL over HTTPS. `port` is the proxy's own HTTPS port; it is not used for clients that come
+ * through a load balancer.
+ */
 export function toSecure(request: Request, { forwarded }: Origin, port: number): Reply {
   const at = forwarded !== undefined || port === 443 ? '' : `:${port}`;
   return redirectTo(`https://${hostOf(request, forwarded)}${at}${request.target}`, 308);
 }
 
-/** With the annotation `rewrite-target` nginx redirects if the new path is a whole URL. Returns undefined if it is none. */
+/** Redirects if the `rewrite-target` annotation is an absolute URL, as nginx does. Otherwise returns undefined. */
 export function toRewritten(
   { rewrite }: Handling,
   request: Request,
@@ -32,7 +35,9 @@ export function toRewritten(
   return redirectTo(targetFor(request.target, { rewrite: { ...rewrite, replacement } }, compile), 302);
 }
 
-/** Answers as a RequestRedirect of Gateway API asks. `port` is the one that clients of the listener use. */
+/**
+ * Builds the response for a Gateway API RequestRedirect filter. `port` is the port that clients of the listener use.
+ */
 export function toChanged(
   { scheme, host, port, path, status }: NonNullable<Handling['redirectTo']>,
   request: Request,

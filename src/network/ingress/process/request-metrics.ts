@@ -1,13 +1,13 @@
 /**
- * Counts requests under the metric names of ingress-nginx, since existing dashboards use those. The numbers of each combination of labels
- * are in one object, so that a request needs no search by text.
+ * Counts requests under the metric names of ingress-nginx, since existing dashboards use them. The counters of each
+ * label combination are kept in one object, so that counting a request needs no lookup by string.
  */
 import type { Held } from '#src/network/ingress/parts.ts';
 import type { Route } from '#src/network/ingress/route.ts';
 
 /** The upper bounds of the histogram's buckets. */
 const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-/** The most combinations of Ingress and Service; further ones are counted together as `other`. */
+/** The maximum number of Ingress and Service combinations; any more are counted together as `other`. */
 const PLACES_MAX = 1000;
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
 const STATUSES = 1000;
@@ -36,11 +36,14 @@ type Routes = Pick<Held, 'routes' | 'pools'>;
 
 export interface Tallies {
   count(counted: Counted): void;
-  /** The routes or pools have changed. */
+  /** Call this when the routes or pools have changed. */
   use(table: Routes): void;
-  /** Removes the counters of Ingresses that have gone, and of Services that their routes no longer use. False: there were none. */
+  /**
+   * Removes the counters of deleted Ingresses, and of Services that their routes no longer use. Returns whether any
+   * were removed.
+   */
   prune(): boolean;
-  /** Whether a line of `text` is not about something that `prune` would have removed. */
+  /** Whether a metric line belongs to a current Ingress and Service, that is, to a counter that `prune` would keep. */
   isCurrent(line: string): boolean;
   /** Returns the metrics in Prometheus' text format. */
   text(connections: number): string;
@@ -48,10 +51,13 @@ export interface Tallies {
 
 export function createTallies(): Tallies {
   const byLabels = new Map<string, Tally>();
-  /** The map is weak, so that the routes of old tables can be collected. */
+  /**
+   * The counters of each route, keyed by pool. The map is weak, so that the routes of old tables can be garbage
+   * collected.
+   */
   let byRoute = new WeakMap<Route, Map<string, Tally>>();
   const nowhere = new Map<string, Tally>();
-  /** The labels that the routes can have; undefined between a change and the next pruning. */
+  /** The label sets that the current routes can produce; undefined between a change and the next pruning. */
   let current: ReadonlySet<string> | undefined;
   let routes: Routes | undefined;
 
@@ -66,7 +72,7 @@ export function createTallies(): Tallies {
     let tally = byLabels.get(labels);
     if (tally === undefined) {
       tally = { labels, requests: new Map(), buckets: SECONDS.map(() => 0), seconds: 0, count: 0, bytes: 0 };
-      // A request that outlasts its Ingress must not bring its counters back.
+      // A request that finishes after its Ingress was deleted must not recreate the Ingress's counters.
       if (current?.has(labels) !== false) byLabels.set(labels, tally);
     }
     byPool?.set(pool, tally);
@@ -106,7 +112,7 @@ export function createTallies(): Tallies {
   };
 }
 
-/** Kubernetes names contain no character that needs an escape. */
+/** Formats the labels of a series. Kubernetes names contain no characters that need escaping. */
 const labelsOf = (namespace: string, ingress: string, service: string): string =>
   `namespace="${namespace}",ingress="${ingress}",service="${service}"`;
 

@@ -5,19 +5,19 @@ import type { Passed } from './passthrough.ts';
 import { createTallies, type Tallies } from './request-metrics.ts';
 
 /**
- * Lines wait here as bytes. As strings they would outlive the young generation of V8's heap, and collecting them would cost more than
- * everything else that is done for a request.
+ * The size of the buffer for access log lines. Lines are buffered as bytes: as strings they would outlive the young
+ * generation of V8's heap, and collecting them would cost more than all other work for a request.
  */
 const WAITING_BYTES = 65_536;
 const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface Notes extends Pick<Tallies, 'use' | 'isCurrent'> {
   note(note: Note): void;
-  /** A connection that was forwarded unopened is logged, but is no request that counts. */
+  /** Logs a passthrough connection. It is not counted as a request in the metrics. */
   notePassed(passed: Passed): void;
-  /** Called every second. */
+  /** Writes the buffered log lines. Called every second. */
   flush(): void;
-  /** `mayMove` is false if another process moves the file when it is full. */
+  /** Opens the access log. `mayMove` is false if another process rotates the file when it is full. */
   openLog(file: string, mayMove: boolean): void;
   text(connections: number): string;
   /** Whether the counters have changed since the last call of `text`. */

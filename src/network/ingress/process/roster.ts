@@ -1,14 +1,14 @@
-/** All objects of one kind that are in use now, such as the requests under way. */
+/** A set of the objects of one kind that are currently in use, such as the requests in progress. */
 
 export interface Member {
-  /** Where the roster keeps the object. Only the roster uses it. */
+  /** The object's index in the set's array. Only the set uses it. */
   position: number;
 }
 
 /**
- * Use this instead of a Set for objects that come and go with each request. A Set makes itself a new table after every few changes, and each
- * old table refers to the next one. Once V8 has moved one of them to its old generation, it keeps all that follow, with everything that was
- * in them, until it collects that generation as a whole.
+ * An array-backed replacement for Set, for objects that are added and removed with each request. A Set allocates a new
+ * hash table after every few changes, and each old table refers to the next. Once V8 has promoted one table to its old
+ * generation, all later tables and their contents stay alive until the next full collection.
  */
 export class Roster<M extends Member> {
   readonly #members: M[] = [];
@@ -22,7 +22,7 @@ export class Roster<M extends Member> {
     this.#members.push(member);
   }
 
-  /** Has no effect if the object is not in the roster. */
+  /** Removes the object. Has no effect if the object is not in the set. */
   delete(member: M): void {
     const { position } = member;
     if (this.#members[position] !== member) return;
@@ -32,7 +32,7 @@ export class Roster<M extends Member> {
     this.#members[position] = last;
   }
 
-  /** Calls `visit` for each object. It may remove any of them; those that it adds are not visited. */
+  /** Calls `visit` for each object. The callback may remove any object; objects that it adds are not visited. */
   each(visit: (member: M) => void): void {
     for (let i = this.#members.length - 1; i >= 0; i -= 1) {
       const member = this.#members[i];

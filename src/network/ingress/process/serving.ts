@@ -1,5 +1,6 @@
 /**
- * What every worker of a proxy does: it takes clients at its doors and handles their requests by the newest table.
+ * The work of every proxy worker: it accepts clients on its ports and handles their requests according to the latest
+ * routing table.
  * Read next: listeners.ts (where clients come in), client.ts, handler.ts, client-certificates.ts.
  */
 import { BlockList } from 'node:net';
@@ -27,13 +28,16 @@ export interface Serving<D extends Doors> {
   readonly doors: D;
   readonly notes: Notes;
   readonly clients: Clients;
-  /** What it has of the table. */
+  /** This worker's copy of the routing table. */
   readonly held: Held;
-  /** Applies a change after those before it. */
+  /** Applies a change to the routing table, after all earlier changes. */
   use(change: Change): Promise<void>;
-  /** `mayMoveLog` is false if another process moves the log file when it is full. */
+  /** Applies the settings. `mayMoveLog` is false if another process rotates the log file when it is full. */
   heed(settings: ProxySettings & { logFile?: string | undefined }, mayMoveLog: boolean): void;
-  /** Takes no new clients, and calls `ended` when all requests are answered. `isHandedOver`: another proxy has the ports. */
+  /**
+   * Stops accepting clients, and calls `ended` when all requests have finished. `isHandedOver` means that another proxy
+   * has taken over the ports.
+   */
   end(isHandedOver?: boolean): void;
   /** After a handover: closes idle connections now. */
   stopDraining(): void;
@@ -54,7 +58,7 @@ export function createServing<D extends Doors>(options: {
   const patterns = createPatterns();
   const balancers = new BlockList();
   const forwarders = createForwarders();
-  /** Whether there was ever a pool outside the cluster. */
+  /** Whether any pool has ever pointed to a DNS name outside the cluster. */
   let hasNames = false;
   let ticks = 0;
   /** The certificate problems that were last reported. */
@@ -93,7 +97,8 @@ export function createServing<D extends Doors>(options: {
     warn: (message) => send({ type: 'log', level: 'warn', message }),
   });
   const timer = setInterval(() => {
-    // If this process was paused, it could not read from Pods and clients, so that time does not count against them.
+    // If this process was paused, it could not read from Pods and clients, so the pause does not count toward their
+    // timeouts.
     pace.nowMs = Math.min(performance.now(), pace.nowMs + 2 * TICK_MS);
     if (hasNames) names.check(held.pools.values(), performance.now());
     clients.check(pace.nowMs);
@@ -101,7 +106,7 @@ export function createServing<D extends Doors>(options: {
     doors.check();
     notes.flush();
     ticks += 1;
-    // Certificates end while nothing changes.
+    // Certificates can expire without any change to the routing table, so they are checked periodically.
     if (ticks % DOUBTS_EVERY_TICKS === 0) reportDoubts();
     options.onTick();
   }, TICK_MS);

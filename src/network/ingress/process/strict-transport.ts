@@ -1,13 +1,19 @@
-/** Adds `Strict-Transport-Security` to answers (RFC 6797), as ingress-nginx does for hosts with a certificate. */
+/** Adds `Strict-Transport-Security` to responses (RFC 6797), as ingress-nginx does for hosts with a certificate. */
 import { HeadFields } from '#src/network/ingress/head.ts';
 import type { Handling } from '#src/network/ingress/route.ts';
 import { field, type Origin } from './downstream.ts';
 
 const NAME = 'strict-transport-security';
-/** Pods repeat most of their heads, whose fields are the same object then. */
+/**
+ * A cache of the extended header fields. Pods mostly repeat their response heads, and a repeated head has the same
+ * `HeadFields` object.
+ */
 const made = new WeakMap<HeadFields, { value: string; fields: HeadFields }>();
 
-/** Browsers heed the field only if it came by TLS. A Pod that sends its own knows better. */
+/**
+ * Adds the header to responses sent over TLS, since browsers ignore it otherwise. A header that the Pod sets takes
+ * precedence.
+ */
 export function withStrictTransport(
   fields: HeadFields,
   { strictTransport }: Handling,

@@ -1,8 +1,8 @@
-/** What the gate decides about a request: it passes, or it is answered without a Pod. */
+/** The result of the access checks for a request: it is either forwarded to a Pod or answered by the proxy itself. */
 import type { Field } from '#src/network/ingress/head.ts';
 import type { Reply } from './answers.ts';
 
-/** The request may pass. These fields are added for the Pod and to the answer. */
+/** The decision that a request may be forwarded, with the header fields to add to the request and to the response. */
 export interface Pass {
   toPod: readonly Field[];
   toClient: readonly Field[];

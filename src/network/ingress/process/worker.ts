@@ -1,4 +1,8 @@
-/** A further worker of a proxy: it gets the ports from the first one, and asks it about limits. Read next: workers.ts, serving.ts. */
+/**
+ * An additional worker process of the proxy. It receives its ports from the first worker, and queries that worker about
+ * rate limits.
+ * Read next: workers.ts, serving.ts.
+ */
 import type { Server } from 'node:net';
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import type { Limits } from '#src/network/ingress/route.ts';
@@ -13,7 +17,7 @@ const METRICS_EVERY_TICKS = 5;
 
 export interface Helper {
   take(message: ToHelper, server?: Server): Promise<void>;
-  /** The first worker has ended: no new clients are taken. */
+  /** Stops accepting clients. Called when the first worker has exited. */
   end(): void;
 }
 
@@ -29,7 +33,7 @@ export function createHelper(
     rates,
     ended,
     send(message) {
-      // The first worker reports the same about certificates.
+      // Only log messages are forwarded, because the first worker reports the same certificate problems itself.
       if (message.type === 'log') send(message);
     },
     doorsWith: (options) => createGivenDoors(options, ports),
@@ -67,7 +71,7 @@ interface GivenDoors extends Doors {
   drop(port: number): void;
 }
 
-/** Doors that another process has opened. */
+/** Creates a port set from listening sockets that another process has opened. */
 function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports): GivenDoors {
   const doors = new Map<number, Door>();
   return {
@@ -84,7 +88,7 @@ function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports):
     },
     adopt(port, isSecure, server) {
       const door = new Door({ ...options, isSecure });
-      // From now on this door gets the connections, not the server that came with the message.
+      // From now on this port's own server accepts the connections, not the server that came with the message.
       door.server.listen(server);
       doors.set(port, door);
       door.refresh();
@@ -96,7 +100,7 @@ function createGivenDoors(options: Omit<DoorOptions, 'isSecure'>, ports: Ports):
   };
 }
 
-/** Limits hold for all workers together, so the first one counts. */
+/** Creates a rate limiter that queries the first worker, because the limits apply to all workers together. */
 function createAskedRates(
   send: (message: FromHelper) => void,
 ): Rates & { answer(id: number, may: boolean): void; giveUp(): void } {

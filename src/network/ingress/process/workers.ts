@@ -1,6 +1,7 @@
 /**
- * Further workers of a proxy: processes that listen at the same ports, so that the system gives each new connection to one that has time.
- * They get every change of the table, ask here about limits that hold for all of them together, and report what they count.
+ * Manages the additional workers of a proxy: processes that listen on the same ports, so that the OS gives each new
+ * connection to an idle one. They receive every change of the routing table, query this process about the limits that
+ * apply to all of them together, and report their metrics.
  * Read next: worker.ts (the other side).
  */
 import { type ChildProcess, fork } from 'node:child_process';
@@ -15,49 +16,55 @@ import type { Rates } from './rate-limits.ts';
 
 /** The time after which a worker that died is started again. */
 const RESTART_MS = 1000;
-/** The longest time that a change waits for workers that are too busy to take it. The next one is sent then all the same. */
+/** The longest time to wait for busy workers to apply a change. After that, the next change is sent anyway. */
 const USE_MS_MAX = 10_000;
-/** The most characters that are kept of a worker's error output. */
+/** The maximum number of characters kept of a worker's error output. */
 const SAID_CHARS_MAX = 300;
 
 export type ToHelper =
-  /** This message comes first. */
+  /** The first message that a worker receives. */
   | { type: 'help'; settings: ProxySettings & { logFile?: string }; ports: Ports }
   | { type: 'change'; change: Change }
-  /** The server that belongs to this port comes with the message. */
+  /** Opens a port. Its listening server is passed along with the message. */
   | { type: 'open'; port: number; isSecure: boolean }
   | { type: 'close'; port: number }
-  /** Another proxy has the ports. The end follows. */
+  /** Another proxy has taken over the ports, and the worker is about to be stopped. */
   | { type: 'handedOver' }
   | { type: 'may'; id: number; may: boolean };
 
 export type FromHelper =
   | Extract<FromProxy, { type: 'log' | 'metrics' }>
-  /** The last change applies; ports that need it may be opened. */
+  /** The worker has applied the last change, so ports that depend on it may be opened. */
   | { type: 'used' }
   | { type: 'ask'; id: number; what: 'mayPass' | 'enter'; limits: Limits; client: string }
   | { type: 'leave'; client: string };
 
 export interface Crew {
-  /** Resolves when all workers have the change. Call this before it is in `held`. */
+  /**
+   * Sends a change to all workers, and resolves when they have applied it. Call this before the change is applied to
+   * `held`.
+   */
   use(change: Change): Promise<void>;
   open(door: OpenDoor): void;
   close(port: number): void;
   hasNews(): boolean;
-  /** Adds what the workers have counted to a text with metrics. Of workers that have ended, only current lines are kept. */
+  /**
+   * Adds the workers' metrics to the metrics text `own`. For workers that have exited, only lines that pass `isCurrent`
+   * are kept.
+   */
   summedWith(own: string, isCurrent: (line: string) => boolean): string;
-  /** The workers take no new clients, and end when their requests are answered. */
+  /** Makes the workers stop accepting clients and exit when their requests have finished. */
   end(isHandedOver: boolean): void;
 }
 
 interface Helper {
   child: ChildProcess;
-  /** The ports that it has got. */
+  /** The ports that have been passed to the worker. */
   doors: Set<number>;
-  /** The number of changes that it has got and not yet applied. */
+  /** The number of changes that were sent to the worker and that it has not yet applied. */
   changesDue: number;
   metrics: string;
-  /** The clients of its requests that count towards a limit. */
+  /** The clients of the worker's in-progress requests that count toward a concurrency limit. */
   entered: string[];
 }
 
@@ -87,7 +94,7 @@ export function createCrew(options: {
   ports: Ports;
   rates: Rates;
   send: (message: FromProxy) => void;
-  /** The table as the first worker has it. */
+  /** The first worker's copy of the routing table. */
   held: Held;
 }): Crew {
   const { settings, ports, rates, send, held } = options;
@@ -96,7 +103,7 @@ export function createCrew(options: {
   /** The last change, which may not be in `held` yet; undefined while there is no table. */
   let last: Change | undefined = held.routes.size + held.listeners.size > 0 ? {} : undefined;
   let waiting: (() => void)[] = [];
-  /** What workers counted that have died: counters must never fall. */
+  /** The metrics of workers that have died, retained because counters must never decrease. */
   let past = '';
   let isNew = false;
   let isOver = false;
@@ -115,7 +122,7 @@ export function createCrew(options: {
     sendTo(helper, { type: 'change', change });
   }
 
-  /** Lets those continue who wait for all workers. */
+  /** Wakes the waiting callers once every worker has applied all changes. */
   function look(): void {
     if ([...helpers].some(({ changesDue }) => changesDue > 0)) return;
     for (const goOn of waiting) goOn();
@@ -138,7 +145,8 @@ export function createCrew(options: {
 
   function start(): void {
     if (isOver) return;
-    // With the error output of this process the workers would keep it open after its death, and the node would wait for them.
+    // If the workers inherited this process's stderr, they would keep it open after this process died, and the node
+    // would wait for them.
     const child = fork(process.argv[1] ?? '', ['ingress'], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
     const helper: Helper = { child, doors: new Set(), changesDue: 0, metrics: '', entered: [] };
     helpers.add(helper);
