@@ -1,6 +1,7 @@
 /**
- * Refuses withdrawn client certificates at every HTTP server of this node, and cuts their connections with the watches and shells
- * that run on them, also those of sessions at the dashboard. Notes when the certificate of each kubeconfig is used.
+ * Rejects revoked client certificates on every HTTP server of this node, and closes their connections along with the
+ * watches and shells running on them. It does the same for dashboard sessions that have ended. It also records when
+ * each kubeconfig's certificate is used.
  * Read next: open-sessions.ts.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -11,7 +12,7 @@ import { type Access, ACCESS_GROUP } from '#src/cluster/access.ts';
 import type { Person } from '#src/server/registry/tokens/person.ts';
 import { createOpenSessions } from './open-sessions.ts';
 
-/** Uses are noted again after this time, and the record is as exact. */
+/** The minimum time between two records of a certificate's use, and so the precision of its last-used time. */
 const USE_NOTE_MS = 86_400_000;
 const MASTERS = 'system:masters';
 const MESSAGE = "this kubeconfig was withdrawn; an administrator can create another with 'kontiki access create NAME'";
@@ -30,24 +31,24 @@ const REFUSAL = new TextEncoder().encode(
 );
 
 export interface AccessGuard {
-  /** The same port, whose servers refuse. */
+  /** A wrapper around the HTTP port whose servers reject revoked certificates. */
   http: Http;
-  /** Gives all servers other certificates. */
+  /** Replaces the TLS certificates of all servers. */
   renew(identity: HttpServerIdentity): void;
-  /** Cuts the connections of certificates that were withdrawn since the last call, and what runs for sessions that are over. */
+  /**
+   * Closes the connections of certificates revoked since the last call, and stops whatever still runs for ended
+   * sessions.
+   */
   look(): void;
 }
 
-/**
- * Refuses withdrawn client certificates at every HTTP server of this node, and cuts their connections with the watches and shells
- * that run on them, also those of sessions at the dashboard. Notes when the certificate of each kubeconfig is used.
- */
+/** Creates the guard that rejects revoked client certificates and closes their connections. */
 export function createAccessGuard(options: {
   http: Http;
   clock: Clock;
   log: Log;
   access: Pick<Access, 'isWithdrawn' | 'withdrawn' | 'used'>;
-  /** Whether somebody has signed out. */
+  /** Whether a user has signed out. */
   isSignedOut: (person: Person) => boolean;
 }): AccessGuard {
   const { http, clock, access } = options;
@@ -61,7 +62,7 @@ export function createAccessGuard(options: {
   });
   let identity: HttpServerIdentity | undefined;
   const cut = new Set<string>();
-  /** When a certificate was seen last; as many as there are administrators. */
+  /** When each certificate was last seen, keyed by fingerprint. There is about one entry per administrator. */
   const seen = new Map<string, number>();
 
   function note({ commonName: name, fingerprint = '', expiresMs }: HttpClientIdentity): void {

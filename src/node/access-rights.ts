@@ -1,6 +1,7 @@
 /**
- * The permissions of a kubeconfig that is not an administrator's: a binding of RBAC for a group that only its certificate has. So it may
- * exactly what it was made for, also beside others of the same name, and `kubectl get rolebindings` shows it.
+ * The permissions of a non-administrator kubeconfig: an RBAC binding for a group that only its certificate has. The
+ * kubeconfig can therefore do exactly what it was created for, even if others have the same name, and `kubectl get
+ * rolebindings` shows it.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { RoleBinding } from '#src/api/objects/access.ts';
@@ -19,7 +20,7 @@ import { ACCESS_GROUP, type AccessScope, type AccessView } from '#src/cluster/ac
 const RBAC = 'rbac.authorization.k8s.io';
 
 export interface AccessRights {
-  /** Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
+  /** Checks that a scope can be granted. Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
   check(scope: AccessScope): Promise<void>;
   grant(scope: AccessScope, group: string): Promise<void>;
   revoke(withdrawn: readonly Pick<AccessView, 'scope' | 'group'>[]): Promise<void>;
@@ -35,7 +36,9 @@ export function createAccessRights(client: Client): AccessRights {
       },
     );
 
-  /** A Role of the namespace counts before a ClusterRole of the same name. */
+  /**
+   * Returns the kind of the named role. A Role in the namespace takes precedence over a ClusterRole of the same name.
+   */
   async function kindOf({ role, namespace }: AccessScope): Promise<'Role' | 'ClusterRole' | undefined> {
     if (namespace !== undefined && (await isThere(ROLES, role, namespace))) return 'Role';
     return (await isThere(CLUSTER_ROLES, role)) ? 'ClusterRole' : undefined;
@@ -75,7 +78,7 @@ export function createAccessRights(client: Client): AccessRights {
   };
 }
 
-/** `access:jane:3f9a21bc` is bound by `access-jane-3f9a21bc`. */
+/** Returns the name of a group's binding: `access:jane:3f9a21bc` is bound by `access-jane-3f9a21bc`. */
 const bindingOf = (group: string): string =>
   `access-${group
     .slice(ACCESS_GROUP.length)

@@ -1,4 +1,7 @@
-/** The settings `authentication` and `authorization`: who else knows users and permissions. Files are read before (cli). Pure. */
+/**
+ * Parses the settings `authentication` and `authorization`, which configure external identity providers and webhooks.
+ * The CLI has already read the files they refer to. Pure.
+ */
 import { isRecord } from '#src/base/is-record.ts';
 import { WEB_ALGORITHMS, type WebAlgorithm } from '#src/base/ports/web-keys.ts';
 import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/config.ts';
@@ -7,7 +10,7 @@ type Fail = (field: string, value: unknown, want: string) => never;
 type Fields = Record<string, unknown>;
 
 const HOUR_SECONDS = 3600;
-/** A remembered permission must outlive the request that asked for it. */
+/** The minimum cache time. A cached authorization must outlive the request that asked for it. */
 const CACHE_SECONDS_MIN = 5;
 
 export function accessOf(settings: Fields, fail: Fail): OutsideSettings {
@@ -82,7 +85,7 @@ function accessWebhookOf(input: unknown, read: Reader): NonNullable<OutsideSetti
   };
 }
 
-/** What the kubeconfig held. */
+/** Returns the webhook's server settings, which came from its kubeconfig file. */
 function serverOf({ server }: Fields, at: string, read: Reader): ReviewServer {
   const want = 'a file that names the server of the webhook, in the form of a kubeconfig';
   if (server === undefined) return read.text(undefined, `${at}.kubeconfigFile`, want) as never;

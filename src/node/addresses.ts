@@ -1,8 +1,8 @@
 /** What counts as the address of a machine in settings and flags. Every command reads this file, so it imports nothing. */
 
 const HOST = /^[\w.-]{1,253}$/;
-/** A name or an IPv4 address. */
+/** Whether the value is a host name or an IPv4 address. */
 export const isHost = (value: unknown): value is string => typeof value === 'string' && HOST.test(value);
 
-/** Means all addresses of a machine to a listener; it is no address to dial. */
+/** The wildcard address, which makes a listener use all addresses of a machine. It cannot be dialed. */
 export const ALL_ADDRESSES = '0.0.0.0';

@@ -18,24 +18,24 @@ export interface AgentReport {
   zone: string;
   version: string;
   keys: AgentKeysView;
-  /** It carries the connections of its Pods over links, and so wants to know where other agents are. */
+  /** Whether the agent relays its Pods' connections over peer links, and so needs the addresses of the other agents. */
   isCarrying: boolean;
   ready: boolean;
-  /** Why it is not ready. */
+  /** Why the agent is not ready. */
   unready?: string;
-  /** Absent from agents of earlier releases. */
+  /** The agent's current problems. Agents of earlier releases do not send this field. */
   problems?: Problem[];
 }
 
-/** Where the servers are: the addresses of their links and of their API, by member. */
+/** A server's response to an agent's report: the peer and API addresses of all servers, keyed by member name. */
 export interface Servers {
-  /** The server that answers knows a leader: it is not cut off from the others. */
+  /** Whether the responding server knows a leader, which means it is not cut off from the others. */
   isLed?: boolean;
-  /** New ones for the agent that asks; absent: its own are good. */
+  /** New keys and certificates for the reporting agent; absent if its current ones are still good. */
   keys?: AgentKeys;
-  /** Changes when something about replicated volumes does; absent: there are none. */
+  /** A marker that changes whenever replicated volumes change; absent if there are none. */
   volumes?: string;
-  /** The links of other agents, for one that has asked for them. */
+  /** The peer addresses of the other agents, sent only to an agent that asked for them. */
   agents?: Record<string, string>;
   peers: Record<string, string>;
   apis: Record<string, string>;

@@ -1,6 +1,6 @@
 /**
- * What a server does for agents: it knows where they are, takes their reports, and answers their requests to the API.
- * Read next: agent/agent.ts (the other side), wire/links.ts (what they may ask).
+ * The server side of agents: a server tracks their addresses, receives their reports, and serves their API requests.
+ * Read next: agent/agent.ts (the other side), wire/links.ts (which requests agents may make).
  */
 import { bounded, problemsFrom } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -24,11 +24,14 @@ import { serveCarried } from '#src/server/apiserver/carried.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from './agent-report.ts';
 import { heardNow } from './peer-liveness.ts';
 
-/** The state of an agent that belonged to the cluster before a recovery or restore. */
+/** The status message for an agent that belonged to the cluster before a recovery or restore. */
 const AWAITED =
   'it has not reconnected since this cluster was restored; it does so within a minute if a server has a former address. ' +
   "If it does not, run on its machine: kontiki join TOKEN@HOST:PORT --anew ('kontiki token create' prints the token here)";
-/** An agent that was silent for longer reports to another server now: it does so every two seconds. */
+/**
+ * How long an agent's report stays valid. Agents report every two seconds, so one that has been silent for longer now
+ * reports to another server.
+ */
 const REPORT_GOOD_MS = 10_000;
 /** How often a server lists the agents. */
 const LOOK_MS = 1000;
@@ -36,14 +39,14 @@ const LOOK_MS = 1000;
 /** An agent as `kontiki status` shows it. */
 export interface AgentView {
   name: string;
-  /** HOST:PORT where it takes requests to the API. */
+  /** The HOST:PORT at which the agent accepts API requests. */
   address: string;
   ready: boolean;
   unready?: string;
   version?: string;
-  /** It reports to this server. Others know only that it answers. */
+  /** Set if the agent reports to this server. Other servers only know that it is reachable. */
   isReported?: true;
-  /** Absent where it has none, or reports to another server. */
+  /** The agent's problems; absent if it has none, or if it reports to another server. */
   problems?: Problem[];
 }
 
@@ -65,10 +68,10 @@ export function createAgentDoor(options: {
 }): AgentDoor {
   const { wire, records, membership, clock } = options;
   const log = options.log.scope('agents');
-  /** The last report to this server, by member. */
+  /** The last report of each agent to this server, keyed by member name. */
   const reports = new Map<string, AgentReport & { atMs: number }>();
   const reported = new Set<string>();
-  /** Agents whose certificates are being written down. */
+  /** The agents whose certificate details are currently being written to the cluster records. */
   const noting = new Set<string>();
 
   function servers(): Servers {
@@ -111,7 +114,7 @@ export function createAgentDoor(options: {
     return { ...answer, agents: Object.fromEntries(agents.map((one) => [one.member, one.peerAddress])) };
   });
 
-  /** The replacement of the root that signs it waits for agents, too. */
+  /** Records the agent's current certificate, because rotating the root CA that signs it also waits for agents. */
   async function noteCertificate({ name, member }: Agent, { keys }: AgentReport): Promise<void> {
     const current = reportOfAgent(options.crypto, options.keys, member, keys);
     const { trusts, certificates } = records.localReport(name) ?? {};
@@ -130,12 +133,13 @@ export function createAgentDoor(options: {
     const agents = records.localAgents();
     const here = new Set(agents.map(({ member }) => member));
     for (const { member, peerAddress, isAwaited } of agents) {
-      // Its own servers may still run, and this cluster be a test of a backup. It joins by itself when they are gone.
+      // An agent from before a restore is not dialed: its own servers may still be running, with this cluster only a
+      // test of a backup. It joins by itself once they are gone.
       if (isAwaited === true) continue;
       reported.add(member);
       wire.setAddress(member, peerAddress);
     }
-    // They are told why.
+    // The links of removed agents are re-evaluated, so that those agents are told why they are rejected.
     const isRemoved = ({ name, isAgent }: PeerState): boolean =>
       isAgent === true && !here.has(name) && records.localBoots(name).isPast;
     if (wire.states().some(isRemoved)) wire.judgeAgain();
@@ -190,7 +194,7 @@ export function createAgentDoor(options: {
   };
 }
 
-/** Answers requests to the API that come from agents. */
+/** Serves the API requests that agents forward. */
 export function openAgentApi(
   { wire, clock }: { wire: Wire; clock: Clock },
   handle: (request: HttpRequest, response: HttpResponse) => void,
@@ -198,7 +202,7 @@ export function openAgentApi(
   serveCarried({ peers: wire, clock, nodeOf, handle });
 }
 
-/** Most of a report is stored, so each text has a limit. */
+/** The validator for each string in a report. Most of a report is stored, so lengths are limited. */
 const TEXT = isText(512);
 const REPORT = {
   incarnation: TEXT,
@@ -212,7 +216,7 @@ const REPORT = {
   keys: isShaped({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
 };
 
-/** Faults: AGENT_REPORT, CLUSTER_ADDRESS. */
+/** Validates an agent's report. Faults: AGENT_REPORT, CLUSTER_ADDRESS. */
 function checkedReport(payload: unknown): AgentReport {
   const report = (payload ?? {}) as Partial<AgentReport>;
   if (misfit(payload, REPORT) !== undefined)

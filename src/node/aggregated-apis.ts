@@ -3,7 +3,9 @@ import type { Aggregation } from '#src/server/registry/aggregation.ts';
 import type { ApiService } from '#src/server/registry/api-services.ts';
 import type { ServerServices } from './controller-manager.ts';
 
-/** `readOwn` answers for a group that no APIService has. */
+/**
+ * Returns the functions that controllers use to call aggregated APIs. `readOwn` serves groups that have no APIService.
+ */
 export function aggregatedApis(
   aggregation: Aggregation,
   readOwn?: (path: string) => unknown,

@@ -202,7 +202,7 @@ const METHOD = 'cluster.scheduling';
 const TIMEOUT_MS = 2_000;
 
 interface Scheduling {
-  /** The member that leads; null: there is no leader. */
+  /** The name of the leader, or null if there is none. */
   by: string | null;
   policies: PolicyReport[];
 }

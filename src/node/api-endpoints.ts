@@ -21,9 +21,12 @@ import { messageOf } from '#src/base/fault.ts';
 const NAMESPACE = 'default';
 const NAME = 'kubernetes';
 const WATCH_OVER_MS = 2000;
-/** Nodes that start together are news at the same time. */
+/** The delay that merges Node changes into one update, since nodes that start together change at the same time. */
 const COALESCE_MS = 20;
-/** A leader has applied all that was committed before its term, and its writes are fenced: it need not ask the others whether it leads. */
+/**
+ * List options for reading local state. A leader has applied everything committed before its term, and its writes are
+ * fenced by term, so it need not confirm its leadership first.
+ */
 const AS_APPLIED = { resourceVersion: '0' };
 
 export interface ApiEndpoints {
@@ -38,13 +41,16 @@ interface ServerPlace {
   isReady: boolean;
 }
 
-/** The addresses by port, the most common port first: a slice, like a subset of Endpoints, has one port for all its addresses. */
+/**
+ * Groups the addresses by port, the most common port first. An EndpointSlice, like an Endpoints subset, has one port
+ * for all its addresses.
+ */
 function byPort(places: readonly ServerPlace[]): [port: number, places: ServerPlace[]][] {
   const groups = new Map<number, Map<string, ServerPlace>>();
   for (const place of places.toSorted((a, b) => (a.ip < b.ip ? -1 : 1))) {
     const group = groups.get(place.port) ?? new Map<string, ServerPlace>();
     groups.set(place.port, group);
-    // Nodes without network rights share the address of their machine, where any of them answers.
+    // Nodes without network privileges share their machine's address, which counts as ready if any of them is.
     if (group.get(place.ip)?.isReady !== true) group.set(place.ip, place);
   }
   return [...groups]
@@ -52,7 +58,7 @@ function byPort(places: readonly ServerPlace[]): [port: number, places: ServerPl
     .toSorted(([a, some], [b, others]) => others.length - some.length || a - b);
 }
 
-/** The slices that there should be. */
+/** Returns the desired EndpointSlices of the `kubernetes` Service. */
 export function slicesOf(places: readonly ServerPlace[]): EndpointSlice[] {
   return byPort(places).map(([port, all], i) => ({
     apiVersion: 'discovery.k8s.io/v1',
@@ -72,7 +78,7 @@ export function slicesOf(places: readonly ServerPlace[]): EndpointSlice[] {
   }));
 }
 
-/** The same for older clients. */
+/** Returns the desired Endpoints subsets of the `kubernetes` Service, for older clients. */
 export function subsetsOf(places: readonly ServerPlace[]): EndpointSubset[] {
   return byPort(places).map(([port, all]) => {
     const addresses = (wanted: boolean): { ip: string }[] =>
@@ -95,25 +101,30 @@ function placesOf(nodes: readonly Node[]): ServerPlace[] {
   });
 }
 
-/** A node of an earlier release writes a slice of its own, and does so again when that is missing. */
+/**
+ * Whether the slice is the per-node slice that a node of an earlier release writes, and recreates when it is missing.
+ */
 const isNodesOwn = ({ metadata, endpoints }: EndpointSlice): boolean =>
   endpoints?.length === 1 && metadata.name === `${NAME}-${endpoints[0]?.nodeName}`;
 
 const isOfPort = ({ metadata }: EndpointSlice): boolean => metadata.name?.startsWith(`${NAME}-port-`) === true;
 
-/** Runs on the leader. */
+/** Creates the loop that keeps the API endpoints up to date. It runs on the leader. */
 export function createApiEndpointsKeeper(options: {
   client: Client;
   clock: Clock;
   log: Log;
   term: () => number | undefined;
-  /** Where clients outside of the cluster find the API, whichever servers live; absent: there is no such address. */
+  /**
+   * The address at which clients outside the cluster reach the API, whichever servers are up. Absent if there is no
+   * such address.
+   */
   clientAddress?: ClientAddress | undefined;
-  /** Reports changes at once; absent: they are seen at the next look. */
+  /** The Node informer, which triggers an update at once. Without it, changes are picked up at the next poll. */
   nodes?: Informer<Node>;
 }): ApiEndpoints {
   const { client, clock, log } = options;
-  /** An address of earlier settings was looked for, and is gone. */
+  /** True once a client address left over from earlier settings is known to have been removed. */
   let isWithoutAddress = false;
   let leave: (() => void) | undefined;
 
@@ -175,7 +186,7 @@ export function createApiEndpointsKeeper(options: {
     },
   });
 
-  /** Nodes are updated every few seconds. */
+  /** Triggers an update only if a relevant field changed, since Nodes are updated every few seconds. */
   function changed(type: string, node: Node, previous?: Node): void {
     const factsOf = (one: Node | undefined): string => JSON.stringify(one && placesOf([one]));
     if (type === 'MODIFIED' && factsOf(node) === factsOf(previous)) return;
@@ -203,7 +214,7 @@ async function keepEndpoints(client: Client, subsets: EndpointSubset[], term: nu
       throw error;
     });
   if (found === undefined) {
-    // These labels keep the controller from making slices of its own, since the slices are there already.
+    // This label stops the mirroring controller from creating its own EndpointSlices, since the slices already exist.
     const metadata = { name: NAME, namespace: NAMESPACE, labels: { [SKIP_MIRROR_LABEL]: 'true' } };
     const made: Endpoints = { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
     await client.create(ENDPOINTS, made, { namespace: NAMESPACE, term });

@@ -1,5 +1,6 @@
 /**
- * Wires backups and restores to a server: it writes a backup when it is asked, and asks for them while it leads.
+ * Connects backups and restores to a server: the server writes a backup on request, and schedules backups while it is
+ * the leader.
  * Read next: src/backups/schedule.ts.
  */
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -120,7 +121,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     reportNext: (atMs) => metrics.gauge(...NEXT_GAUGE).set({}, atMs / 1000),
     reportLast(atMs) {
       const gauge = metrics.gauge(...BACKUP_GAUGE);
-      // One that was made by hand may be newer.
+      // The gauge keeps the later time, because a manual backup may be newer.
       const knownMs = gauge.value({}) * 1000;
       gauge.set({}, (isInFuture(knownMs, clock.wallMs()) ? atMs : Math.max(knownMs, atMs)) / 1000);
     },

@@ -34,15 +34,16 @@ const RANGE_CONFLICT: ProblemKind = {
 export interface NodeIdentity {
   identity: Identity;
   keys: Keys;
-  /** The new cluster, on its first node in its first life only. */
+  /** The new cluster's initial data. Set only on the first node, during its first run. */
   newCluster: NewCluster | undefined;
 }
 
 const JOIN_ATTEMPTS_MAX = 60;
 const JOIN_RETRY_MS = 250;
 /**
- * The incarnation under which this directory asks to join. It is kept until the node first participates: until then the
- * directory has acknowledged nothing, and the cluster may have removed it (cluster/operations.ts).
+ * The file with the incarnation under which this data directory requests to join. It is kept until the node first
+ * participates; until then the node has acknowledged nothing, and the cluster may have removed it
+ * (cluster/operations.ts).
  */
 const JOINING = 'joining';
 
@@ -51,11 +52,14 @@ interface BootstrapOptions {
   config: NodeConfig;
   mode: 'routed' | 'loopback';
   routes: string[];
-  /** The node runs as the machine's installed unit. */
+  /** Whether the node runs as the machine's installed service. */
   isInstalled?: boolean | undefined;
 }
 
-/** Faults: CONFIG_INVALID, CLUSTER_EMPTY_DIRECTORY, CLUSTER_FOREIGN_DIRECTORY, CLUSTER_TOKEN, CLUSTER_JOIN_REFUSED, HTTP_*. */
+/**
+ * Loads the node's identity, or creates it by bootstrapping or joining a cluster. Faults: CONFIG_INVALID,
+ * CLUSTER_EMPTY_DIRECTORY, CLUSTER_FOREIGN_DIRECTORY, CLUSTER_TOKEN, CLUSTER_JOIN_REFUSED, HTTP_*.
+ */
 export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeIdentity> {
   const { ports, config } = options;
   const known = await readIdentity(ports.disk, config.name);
@@ -73,7 +77,10 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
   return own;
 }
 
-/** A server has promised to keep the log, and an agent has no key for it. Faults: CONFIG_INVALID. */
+/**
+ * Rejects a configured role that differs from the stored one: a server has promised to keep the Raft log, and an agent
+ * has no key for it. Faults: CONFIG_INVALID.
+ */
 function requireSameRole({ role }: NodeConfig, { role: was }: Identity): void {
   if (was === role) return;
   const change = `'kontiki role ${role ?? 'server'}' on this machine changes it`;
@@ -95,7 +102,10 @@ export const addressesOf = (config: NodeConfig): { dnsNames: string[]; ipAddress
   return isIp ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] };
 };
 
-/** Ranges that are given stay, and those that are chosen do not overlap them. */
+/**
+ * Returns the cluster's address ranges. Configured ranges are kept, and the others are chosen so that they do not
+ * overlap them.
+ */
 function rangesFor(
   { pods, services }: NonNullable<NodeConfig['ranges']> = {},
   choose: (taken: string[]) => ClusterRanges,
@@ -115,7 +125,7 @@ async function bootstrap({
   await requireMayFound(ports.disk, isInstalled);
   const subnets = await subnetsOf(ports);
   const ranges = rangesFor(config.ranges, (taken) =>
-    // Begin the search at a random place, so that two clusters on one host seldom want the same.
+    // The search starts at a random position, so that two clusters on one host rarely choose the same ranges.
     chooseRanges(mode, routes, ports.random.below(32), [...taken, ...subnets]),
   );
   const { wrong, doubtful } = rangeConflicts(ranges, subnets);
@@ -136,7 +146,7 @@ async function bootstrap({
     addresses: addressesOf(config),
     ranges,
   });
-  // The first facts of the cluster are kept until its store has them: a crash in between loses nothing.
+  // The cluster's initial data is kept in a file until the store has it, so that a crash in between loses nothing.
   await writeWhole(ports.disk, 'birth.json', `${JSON.stringify(encodeNewCluster(newCluster))}\n`);
   await writeIdentity(ports.disk, newCluster.identity, newCluster.keys);
   ports.log.info('a new cluster', {
@@ -147,7 +157,10 @@ async function bootstrap({
   return { identity: newCluster.identity, keys: newCluster.keys, newCluster };
 }
 
-/** The store's first transaction as text: its bytes are JSON of ours. */
+/**
+ * Encodes a new cluster for JSON. The values in the store's first transaction are our own JSON, so they can be written
+ * as text.
+ */
 function encodeNewCluster(newCluster: NewCluster): unknown {
   const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
   const operations = newCluster.transaction.operations.map((operation) =>
@@ -187,7 +200,10 @@ async function unfinishedBootstrap(
   }
 }
 
-/** `server`: host:port of this node's API, for a kubeconfig; without it none is written. */
+/**
+ * Writes the join token and the administrator's credentials. A kubeconfig is written only if `server`, the host:port of
+ * this node's API, is given.
+ */
 export async function writeClusterAccess(
   disk: Disk,
   { joinToken, admin }: ClusterAccess,
@@ -199,7 +215,10 @@ export async function writeClusterAccess(
   await writeWhole(disk, 'admin.json', `${JSON.stringify(admin)}\n`);
 }
 
-/** Write the files that the operator who started the cluster needs: the makings of a kubeconfig, and the join token. */
+/**
+ * Writes the files that the operator who started the cluster needs: the credentials for a kubeconfig, and the join
+ * token.
+ */
 export async function finishBootstrap(
   ports: Pick<Ports, 'disk'>,
   newCluster: NewCluster,
@@ -212,8 +231,8 @@ export async function finishBootstrap(
 }
 
 /**
- * The incarnation of this data directory, made durable before the cluster learns it: a node that was admitted, and killed
- * before its identity was written, must return as the same one.
+ * Returns the incarnation of this data directory. It is made durable before the cluster learns it, because a node that
+ * is admitted and then killed before its identity is written must return as the same incarnation.
  */
 async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<string> {
   if (await ports.disk.exists(JOINING)) {
@@ -229,7 +248,7 @@ async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<str
   return incarnation;
 }
 
-/** Removes the record of the joining, before a replica says its first word. */
+/** Removes the record of the join. This must happen before the replica sends its first message. */
 export async function firstStartSucceeded(disk: Disk): Promise<void> {
   if (!(await disk.exists(JOINING))) return;
   for (const name of [FORMER, AWAITS_JOIN]) if (await disk.exists(name)) await disk.remove(name);
@@ -238,8 +257,8 @@ export async function firstStartSucceeded(disk: Disk): Promise<void> {
 }
 
 /**
- * Joins again with a node that was admitted but never took part. If the cluster cannot be reached, the node tries with the
- * identity that it has.
+ * Repeats the join for a node that was admitted but never participated. If the cluster is unreachable, the node
+ * continues with the identity that it has.
  */
 async function joinAgain(
   options: BootstrapOptions,
@@ -249,7 +268,8 @@ async function joinAgain(
   const { disk, log } = options.ports;
   try {
     const own = await join(options, at, 1);
-    // If the first join was given up meanwhile, the node is now another member, and the log belongs to the former one.
+    // If the cluster abandoned the first join in the meantime, the node is now a different member, and the log belongs
+    // to the former one.
     if (memberNameOf(own.identity) !== memberNameOf(known.identity))
       await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
     return own;
@@ -309,7 +329,8 @@ async function join(
           'never',
           error,
         );
-      // Logged once as news: an operator who started the node by hand would see nothing for minutes.
+      // The first attempt is logged at info level; otherwise an operator who started the node by hand would see nothing
+      // for minutes.
       ports.log[attempt === 1 ? 'info' : 'debug']('cannot join yet; retrying', {
         server: at.server,
         error: messageOf(error),

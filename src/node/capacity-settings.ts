@@ -4,7 +4,10 @@ import { fail, integer, known, record } from './setting-values.ts';
 
 /** Kubernetes' default. */
 export const MAX_PODS_DEFAULT = 110;
-/** A node's range of Pod addresses is a /24, of which the node and the network take a few. */
+/**
+ * The upper limit of `maxPods`. A node's Pod address range is a /24, of which the node and the network use a few
+ * addresses.
+ */
 const MAX_PODS_MOST = 250;
 const MIB = 1024 * 1024;
 
@@ -13,10 +16,10 @@ export interface Resources {
   memoryBytes: number;
 }
 
-/** Faults: CONFIG_INVALID. */
+/** Parses the setting `maxPods`. Faults: CONFIG_INVALID. */
 export const maxPodsOf = (input: unknown): number => integer(input, 'maxPods', 1, MAX_PODS_MOST);
 
-/** Faults: CONFIG_INVALID. */
+/** Parses the setting `reserved`. Faults: CONFIG_INVALID. */
 export function reservedOf(input: unknown): Resources {
   const given = record(input, 'reserved');
   known(given, 'reserved', ['cpu', 'memory']);
@@ -28,7 +31,7 @@ export function reservedOf(input: unknown): Resources {
   };
   const memory = 'an amount of memory with its unit, such as 512Mi or 2Gi';
   const memoryBytes = quantityValue(quantityOf('memory', memory));
-  // `512` would be bytes, and `512m` half a byte.
+  // Values below 1 MiB are rejected as mistakes: `512` would mean 512 bytes, and `512m` half a byte.
   if (memoryBytes > 0 && memoryBytes < MIB) fail('reserved.memory', given['memory'], memory);
   return { cpuMillis: quantityMilliValue(quantityOf('cpu', 'a number of cores, such as 1 or 500m')), memoryBytes };
 }
@@ -38,7 +41,7 @@ interface Share {
   reserved?: Resources;
 }
 
-/** The node's part of the machine. */
+/** Returns the node's share of the machine's CPU and memory. */
 export const capacityOf = ({ hostShare: { count } }: Share, machine: Resources): Resources => ({
   cpuMillis: Math.floor(machine.cpuMillis / count),
   memoryBytes: Math.floor(machine.memoryBytes / count),
@@ -48,7 +51,7 @@ export const capacityOf = ({ hostShare: { count } }: Share, machine: Resources):
 export const ownMemoryOf = ({ hostShare }: Share, host: { memoryBytes: number; memoryLimitBytes?: number }): number =>
   Math.min(host.memoryBytes, host.memoryLimitBytes ?? Infinity) / hostShare.count;
 
-/** Faults: CONFIG_INVALID when nothing would be left for Pods. */
+/** Checks that the reserved resources leave capacity for Pods. Faults: CONFIG_INVALID. */
 export function requireRoomForPods(settings: Share, machine: Resources): void {
   const capacity = capacityOf(settings, machine);
   const { cpuMillis = 0, memoryBytes = 0 } = settings.reserved ?? {};

@@ -43,7 +43,7 @@ export function createCertificateRoutes(options: {
     if (scope !== undefined) await rights.check(scope);
     const at = { crypto, keys, records, nowMs: clock.wallMs() };
     const made = await issueAdminFor(at, { ...asked, ...(group === undefined ? {} : { group }) });
-    // Last, so that nothing is bound to a certificate that was never delivered.
+    // The binding is created last, so that no permissions are granted to a certificate that was never delivered.
     if (scope !== undefined && group !== undefined) await rights.grant(scope, group);
     const { fingerprint, notAfterMs } = crypto.describeCertificate(made.certificatePem);
     return { ...made, id: fingerprint.slice(0, 8), expiresMs: notAfterMs };
@@ -68,11 +68,11 @@ function decoded(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
-    return part; // A name that is not encoded right is not known either.
+    return part; // A wrongly encoded name is used as it is, and will not be found.
   }
 }
 
-/** Faults: CLUSTER_REQUEST. */
+/** Parses the body of a certificate rotation request. Faults: CLUSTER_REQUEST. */
 function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rotated[] } {
   const { action, roots } = (body ?? {}) as { action?: unknown; roots?: unknown };
   if (action !== 'rotate' && action !== 'finish')

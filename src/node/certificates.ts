@@ -1,7 +1,8 @@
 /**
- * Renews this node's certificates while it runs. Each server has the encrypted trust roots and signs its own certificates, so
- * it needs no other node, even after all were off for a year. New certificates apply to new connections; open ones continue.
- * When a root is replaced, this node follows, and reports what it trusts and uses (cluster/rotation.ts).
+ * Renews this node's certificates while it runs. Each server has the encrypted trust roots and signs its own
+ * certificates, so it needs no other node, even after all nodes were off for a year. New certificates apply to new
+ * connections; open connections continue. When a root CA is rotated, this node switches to the new one, and reports
+ * which roots it trusts and uses (cluster/rotation.ts).
  */
 import { parseCidr } from '#src/api/cidr.ts';
 import { pemsIn } from '#src/base/pem.ts';
@@ -21,19 +22,25 @@ import { DAY_MS, factsOf, isDue, issueDue, lifeMsOf, openOwn, type Own, renewalO
 import type { FollowOwnKey } from './own-key.ts';
 
 const LOOK_MS = 1000;
-/** After a failure. */
+/** The delay before a failed renewal is retried. */
 const RETRY_MS = 10_000;
-/** A node of an earlier release may first have to learn how much of its log is committed. */
+/**
+ * How long to wait for the store to load. A node of an earlier release may first have to learn how much of its log is
+ * committed.
+ */
 const STORE_PATIENCE_MS = 15_000;
 const STORE_LOOK_MS = 50;
-/** After a try that gained nothing. */
+/** The pause after a renewal attempt that achieved nothing. */
 const QUIET_MS = 60_000;
 
-/** An IPv6 address has many spellings, and a certificate shows its own. */
+/**
+ * Normalizes a name for comparison. An IPv6 address has many spellings, and a certificate may use a different one from
+ * the settings.
+ */
 const comparable = (name: string): string =>
   name.includes(':') ? `${parseCidr(`${name}/128`)?.address ?? name}` : name;
 
-/** The token in the directory of the first node names the authority that signs now. */
+/** Updates the join token in the first node's data directory so that it names the CA that currently signs. */
 async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: Own): Promise<void> {
   const token = await readText(disk, JOIN_TOKEN);
   if (token === undefined) return;
@@ -42,15 +49,15 @@ async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: Own): P
 }
 
 export interface NodeCertificates {
-  /** Resolves with the certificate of the API when it is valid and names the addresses of this node. */
+  /** Resolves with the API's serving certificate once it is valid and covers this node's addresses. */
   ready(): Promise<Leaf>;
-  /** Called after each change of `own.keys`. */
+  /** Registers a callback that runs after each change of `own.keys`. */
   onRenewal(apply: (keys: Keys) => void): void;
-  /** The certificate for aggregated API servers, made when it is first needed. */
+  /** Returns the front-proxy certificate for aggregated API servers, which is issued on first use. */
   frontProxy(): Promise<Leaf>;
-  /** For how long a renewal is due already; 0 when none is. */
+  /** Returns how long a renewal has been overdue, or 0 if none is due. */
   overdueMs(): number;
-  /** Renewals that have failed since the start. */
+  /** Returns the number of failed renewals since the node started. */
   failures(): number;
   start(): void;
   stop(): void;
@@ -75,19 +82,19 @@ export function createNodeCertificates(
   const appliers: ((keys: Keys) => void)[] = [];
   let facts = factsOf(options);
   let frontProxy: { leaf: Leaf; renewMs: number; signedBy: string } | undefined;
-  /** An older state of the roots than this node's own, in a store that is catching up. */
+  /** A version of the trust roots that is older than this node's own, seen in a store that is still catching up. */
   let outdated: string | undefined;
   let isWritten = true;
-  /** Until then no certificate is issued for its date: the last try gained nothing. */
+  /** No certificate is renewed because of its expiry date before this time, since the last attempt achieved nothing. */
   let quietUntilMs = 0;
-  /** What the cluster knows of this node; undefined: not looked up yet. */
+  /** The certificate report that the cluster has for this node; undefined until it has been read. */
   let reported: string | undefined;
   let isReported = false;
   let failures = 0;
-  /** The reason of the last failure in the log, which is not repeated there. */
+  /** The last failure reason that was logged, kept so that it is not logged again. */
   let lastWarning = '';
 
-  /** Every address at which this node is reached, by the API's clients and by those of its kubelet. */
+  /** Whether the certificate covers every address at which clients reach this node's API and kubelet. */
   function isNamed(): boolean {
     const names = [apiHostOf(config), addresses.api.ip, addresses.node, ...options.otherNames()];
     const certified = new Set(facts.names.map(comparable));
@@ -100,7 +107,7 @@ export function createNodeCertificates(
     return isDue(facts.peer, { nowMs, lifeMs }) || isDue(facts.serving, { nowMs, lifeMs }) || !isNamed();
   }
 
-  /** Brings the keys up to what these roots say, and issues what is due. */
+  /** Updates the keys to match the given encrypted trust roots, and issues the certificates that are due. */
   async function renew(sealed: string): Promise<void> {
     const trust = await openOwn(options, sealed);
     if (keys.sealedTrust !== undefined && sealed !== keys.sealedTrust) {
@@ -119,7 +126,7 @@ export function createNodeCertificates(
     const serving = chained(trust, leaves.serving ?? keys.serving);
     Object.assign(keys, { trust: publicTrust(trust), sealedTrust: sealed, ...leaves, serving });
     facts = factsOf(options);
-    // A certificate may write a name in another way than the settings do.
+    // A certificate may spell a name differently from the settings, so pause instead of reissuing it over and over.
     if (isNew && !isNamed()) quietUntilMs = clock.monotonicMs() + QUIET_MS;
     isWritten = false;
     isReported = false;
@@ -127,7 +134,7 @@ export function createNodeCertificates(
     for (const apply of appliers) apply(keys);
   }
 
-  /** Reports to the cluster, unless that is up to date. */
+  /** Reports this node's certificates to the cluster, unless the cluster's record is up to date. */
   async function report(): Promise<void> {
     const { trust } = keys;
     const roots = [trust.peer, trust.client, trust.serving, trust.frontProxy].flatMap(pemsIn);

@@ -1,7 +1,7 @@
 /**
- * One address for clients of the API, which moves with the living servers: a Service with the API servers behind it, whose address
- * one of them announces in the local network as it does those of load balancers (network/proxy.ts). Traffic stays on the
- * server that holds the address, so another holds it as soon as that one does not answer.
+ * A single API address for clients that fails over between servers. It is a Service backed by the API servers, whose
+ * address one server announces on the local network, as for load balancers (network/proxy.ts). Traffic stays on the
+ * server that holds the address, so another server takes the address over as soon as that one stops responding.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -12,7 +12,10 @@ import type { Client } from '#src/client/client.ts';
 
 const ADDRESS_NAMESPACE = 'kube-system';
 const NAME = 'kubernetes-clients';
-/** No load balancer of the cluster or of users gives this Service another address. */
+/**
+ * A dedicated loadBalancerClass, so that no built-in or user-installed load balancer assigns this Service another
+ * address.
+ */
 const CLASS = 'kontiki/api-address';
 
 export interface ClientAddress {
@@ -43,8 +46,8 @@ async function find<T>(get: Promise<T>): Promise<T | undefined> {
 }
 
 /**
- * Brings the Service up to date. `servers`: the slices of the Service default/kubernetes. Without an address there is none. Runs on
- * the leader, whose term fences each write.
+ * Creates or updates the Service, or deletes it if there is no address. `servers` are the EndpointSlices of the Service
+ * default/kubernetes. Runs on the leader, whose term fences each write.
  */
 export async function keepClientAddress(
   client: Client,
@@ -56,7 +59,7 @@ export async function keepClientAddress(
     namespace: ADDRESS_NAMESPACE,
     labelSelector: `${SERVICE_NAME_LABEL}=${NAME}`,
   });
-  // Those of servers that were at another port would take a part of the connections.
+  // Slices for ports that servers no longer use are deleted, because they would still attract some connections.
   const wanted = address === undefined ? [] : servers.map(nameOf);
   for (const { metadata } of slices)
     if (!wanted.includes(metadata.name ?? ''))
@@ -79,10 +82,10 @@ export async function keepClientAddress(
   }
 }
 
-/** The name of the slice with the same servers. */
+/** Returns the name of this Service's slice that mirrors the given slice of default/kubernetes. */
 const nameOf = ({ metadata }: EndpointSlice): string => `${NAME}${(metadata.name ?? '').replace(/^kubernetes/, '')}`;
 
-/** The port is that of the API, which may have moved. */
+/** Creates or updates the Service object. Its port follows the API's port, which may have changed. */
 async function keepService(
   client: Client,
   { address, found }: { address: ClientAddress; found: Service | undefined },

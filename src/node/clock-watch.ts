@@ -7,7 +7,10 @@ import { aheadOfMost, clockAlarm } from '#src/cluster/clocks.ts';
 
 const CLOCK_LOOK_MS = 10_000;
 
-/** How far this node's clock is ahead of the majority, as its links measure it; undefined if it reaches no other node. */
+/**
+ * Returns how far this node's clock is ahead of the majority's, as measured over its peer links; undefined if it
+ * reaches no other node.
+ */
 export const clockAheadMs = (wire: Pick<Peers, 'states'>): number | undefined =>
   aheadOfMost(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
 

@@ -1,4 +1,7 @@
-/** What the routes below /cluster/v1 share: JSON bodies, and faults that are answered with their codes. */
+/**
+ * Shared helpers for the routes below /cluster/v1: parsing JSON bodies, and turning faults into responses with their
+ * codes.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
@@ -7,15 +10,16 @@ import type { Need, Reply, Route } from '#src/server/apiserver/route.ts';
 const PREFIX = '/cluster/v1/';
 const BODY = { bytesMax: 64 * 1024, timeoutMs: 5000 };
 
-/** `what`: the method and the path below /cluster/v1, as in 'GET status' or 'DELETE access/*'. */
+/** Defines a route. `what` is the method and the path below /cluster/v1, as in 'GET status' or 'DELETE access/*'. */
 export function clusterRoute(what: `${string} ${string}`, needs: Need, answer: Route['answer']): Route {
   const [method = '', path = ''] = what.split(' ');
-  // A stranger who sends its body slowly must not hold a seat.
+  // Unauthenticated POSTs count as long-running, so that a client that sends its body slowly cannot hold a
+  // priority-and-fairness seat.
   const lasts = needs === 'open' && method === 'POST' ? ({ lasts: true } as const) : {};
   return { method, path: PREFIX + path, needs, ...lasts, refusal, answer };
 }
 
-/** What stands for the `*` of a route. */
+/** Returns the last path segment, which is the value of a route's `*`. */
 export const lastPartOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 
 export async function jsonOf(request: HttpRequest): Promise<unknown> {

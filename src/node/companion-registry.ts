@@ -1,4 +1,6 @@
-/** The registry of a process beside a server, over its copy of the server's store (api-workers/feed.ts). */
+/**
+ * The registry of a server's helper process, built on that process's copy of the server's store (api-workers/feed.ts).
+ */
 import { Fault } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
@@ -12,7 +14,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 import type { NodeConfig } from './config.ts';
 import { type RegistryLinks, registryOf } from './shared-parts.ts';
 
-/** The keys that serve the API and read the state. */
+/** The keys that a helper process needs to serve the API and read the state. */
 export type CompanionKeys = Omit<Keys, 'peer' | 'sealedTrust'>;
 
 export interface RegistrySettings {
@@ -24,7 +26,7 @@ export function companionKeysOf({ peer: _peer, sealedTrust: _sealed, ...keys }: 
   return keys;
 }
 
-/** A companion has no peer links, and so no certificate for them. */
+/** Fills in an empty peer certificate, since a helper process has no peer links. */
 export const withoutPeer = (keys: CompanionKeys): Keys => ({
   ...keys,
   peer: { certificatePem: '', privateKeyPem: '' },
@@ -53,7 +55,10 @@ export function companionRegistryOf(
     ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
     keys: Keys;
     reader: Reader;
-    /** Its proposer gets values in clear, which the server encrypts. Absent: this process only reads stored objects. */
+    /**
+     * The connection to the server for writes. Its proposer receives plaintext values, which the server encrypts. If
+     * absent, this process only reads stored objects.
+     */
     server?: { proposer: Proposer; links: RegistryLinks };
   },
 ): { registry: Registry; records: Records; isConfidential: Sealing['isWanted'] } {

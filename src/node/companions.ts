@@ -1,4 +1,4 @@
-/** The parts that have a process of their own beside the node: the proxy for traffic from outside, and telemetry. */
+/** Creates the components that run as helper processes of a node: the ingress proxy and telemetry. */
 import { rereading } from '#src/client/rereading.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';

@@ -1,6 +1,6 @@
 /**
- * The settings of one node. All settings are read here, and the message about a wrong one names the field, its value and what
- * would be right.
+ * The settings of one node. All settings are parsed here, and the error for an invalid one names the field, its value
+ * and what is expected.
  */
 import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { ipv6RangeFault, type Ipv6Ranges, overlap } from '#src/api/second-family.ts';
@@ -29,70 +29,79 @@ import type { PodSecuritySettings } from '#src/api/pod-security.ts';
 export { KUBERNETES_TIMES, type NodeTimes, parseTimes } from './times.ts';
 
 export interface NodeConfig {
-  /** The node holds only what concerns its Pods; absent: it is a server, which holds the whole state. */
+  /**
+   * 'agent' for a node that holds only the data for its own Pods. If absent, the node is a server, which holds the
+   * complete state.
+   */
   role?: 'agent';
-  /** DNS-1123 label, unique in the cluster. */
+  /** The node's name: a DNS-1123 label that is unique in the cluster. */
   name: string;
   api: {
     host: string;
     /** This node's own port. */
     port: number;
-    /** Shared with the other nodes of this host (SO_REUSEPORT); 0: none. */
+    /** A port shared with the other nodes on this host (SO_REUSEPORT); 0 means none. */
     sharedPort: number;
-    /** Processes beside the server that serve its API; absent: as many as fit the machine (api-workers/workers.ts). */
+    /** The number of API worker processes; by default as many as suit the machine (api-workers/workers.ts). */
     workers?: number;
     /** Further DNS names and IP addresses in the certificate of the API. */
     names?: string[];
   };
-  peer: { host: string; port: number; /** host:port others dial. */ advertise: string };
-  /** The cluster to join. Absent on the node that makes the cluster, and ignored once the data directory has an identity. */
+  peer: { host: string; port: number; /** The host:port that other nodes dial. */ advertise: string };
+  /**
+   * The cluster to join. Absent on the node that creates the cluster, and ignored once the data directory has an
+   * identity.
+   */
   join?: { server: string; token: string };
-  /** Peer addresses that are known better than the cluster does, after all members have moved at once. */
+  /** Peer addresses that override those stored in the cluster, needed after all members have moved at once. */
   peers: Record<string, string>;
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
-  /** This node's part of the host: capacity is divided by `count`. */
+  /** This node's share of the host: the host's capacity is divided by `count`. */
   hostShare: { index: number; count: number };
-  /** Not offered to Pods; absent: nothing. */
+  /** CPU and memory that are not offered to Pods; none by default. */
   reserved?: Resources;
-  /** Absent: 110. */
+  /** The maximum number of Pods on this node; 110 by default. */
   maxPods?: number;
   store?: StoreSettings;
   containers: ContainerDefaults;
   times: NodeTimes;
-  /** Chosen at bootstrap when absent. */
+  /** The Pod and Service address ranges. If absent, they are chosen at bootstrap. */
   ranges?: { pods?: string; services?: string };
   network: {
-    /** Tunnels packets between Pods of machines in one subnet, too; `wireguard`: encrypted. */
+    /**
+     * When Pod traffic is tunnelled. `always` also tunnels between machines in the same subnet, and `wireguard`
+     * encrypts the tunnel as well.
+     */
     tunnel: 'auto' | 'always' | 'wireguard';
-    /** UDP, where this machine listens for encrypted packets; absent: 51820. */
+    /** The UDP port on which this machine listens for WireGuard packets; 51820 by default. */
     wireguardPort?: number;
-    /** Addresses to give away. */
+    /** The pool of addresses to assign to LoadBalancer Services. */
     loadBalancer: string[];
-    /** The shared address of the API. If absent, the one learned when joining, if any. */
+    /** The shared address of the API. If absent, the address learned when joining is used, if any. */
     clientAddress?: string;
-    /** Pods and Services have these addresses, too; absent: IPv4 only. */
+    /** The IPv6 ranges in which Pods and Services get a second address. If absent, the cluster is IPv4 only. */
     ipv6?: Ipv6Ranges;
   };
-  /** The verification of present images; absent: NeverVerifyPreloadedImages. */
+  /** The policy for verifying access to images that are already on the node; NeverVerifyPreloadedImages by default. */
   images?: ImageVerification;
-  /** How traffic from outside is taken. */
+  /** The settings of the ingress proxy. */
   ingress?: IngressSettings;
   labels: Record<string, string>;
   logLevel: 'debug' | 'info' | 'warn' | 'error';
   dns: DnsSettings;
-  /** Whether the controllers of a leader get a process of their own; absent: in a large cluster. */
+  /** Whether the leader runs its controllers in a separate process; by default only in a large cluster. */
   controllers?: { process: ProcessMode };
   /** The files of the active and the shadow scheduling policy, and the settings of the built-in rules. */
   scheduler?: PolicyFiles & SchedulerSettings;
-  /** The settings of the audit log; absent: nothing is recorded. */
+  /** The settings of the audit log. If absent, nothing is recorded. */
   audit?: AuditSettings;
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;
-  /** Servers that know users and permissions beside the cluster. */
+  /** External authentication and authorization: OIDC and webhooks. */
   access?: OutsideSettings;
-  /** Absent: this node keeps no metrics and logs. */
+  /** The telemetry settings. If absent, this node keeps no metrics and logs. */
   telemetry?: TelemetrySettings;
-  /** The life of this node's certificates; absent: 30 days. */
+  /** The lifetime of this node's certificates; 30 days by default. */
   certificates?: { lifeMinutes: number };
 }
 
@@ -102,7 +111,7 @@ export interface AuditSettings extends Omit<AuditLogSettings, 'directory'> {
   policy: AuditPolicy;
 }
 
-/** Each has a copy of the state. */
+/** The upper limit on API workers, each of which holds a copy of the state. */
 const API_WORKERS_MAX = 16;
 const LABEL = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 const PEER_ADDRESS = /^([\w.-]{1,253}):(\d{1,5})$/;
@@ -111,8 +120,8 @@ const SERVER = /^https:\/\/[\w.-]{1,253}(:\d{1,5})?\/?$/;
 export const CONSENSUS_DIRECTORY = 'consensus';
 
 /**
- * The address at which clients reach the API of this node, as HOST:PORT. An API that listens everywhere is reached at the
- * address of the peer links.
+ * Returns the HOST:PORT at which clients reach this node's API. If the API listens on all addresses, the advertised
+ * peer host is used.
  */
 export function apiAddressOf({ api, peer }: Pick<NodeConfig, 'api' | 'peer'>): string {
   return `${apiHostOf({ api, peer })}:${api.port}`;
@@ -122,7 +131,7 @@ export function apiHostOf({ api, peer }: Pick<NodeConfig, 'api' | 'peer'>): stri
   return api.host === ALL_ADDRESSES ? peer.advertise.slice(0, peer.advertise.lastIndexOf(':')) : api.host;
 }
 
-/** The rule for the names of nodes, in words. */
+/** The rule for node names, as text for error messages. */
 export const NODE_NAME = 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters';
 
 export function isNodeName(name: string): boolean {
@@ -134,7 +143,10 @@ function host(value: unknown, field: string): string {
   return value;
 }
 
-/** The address at which other nodes dial this one; 0.0.0.0 would lead them to themselves. */
+/**
+ * Validates the address at which other nodes dial this one. 0.0.0.0 is rejected, because they would connect to
+ * themselves.
+ */
 function peerAddress(value: unknown, field: string, want: string): string {
   const [, name, port] = (typeof value === 'string' && PEER_ADDRESS.exec(value)) || [];
   if (name === undefined || name === ALL_ADDRESSES || Number(port) < 1 || Number(port) > 65_535)
@@ -142,7 +154,7 @@ function peerAddress(value: unknown, field: string, want: string): string {
   return value as string;
 }
 
-/** Check what a file or flags gave. Faults: CONFIG_INVALID. */
+/** Validates the settings from a configuration file or flags. Faults: CONFIG_INVALID. */
 export function parseNodeConfig(input: unknown): NodeConfig {
   const given = record(input, 'the configuration');
   known(given, '', [
@@ -270,7 +282,10 @@ function certificatesOf(input: unknown): NonNullable<NodeConfig['certificates']>
   return { lifeMinutes: integer(given['lifeMinutes'], 'certificates.lifeMinutes', 1, YEAR_MINUTES) };
 }
 
-/** Enough for a JVM with 10,000 threads, while a fork bomb still leaves process ids for the machine. */
+/**
+ * The default limit on a container's processes. It is enough for a JVM with 10,000 threads, while a fork bomb still
+ * leaves process ids for the machine.
+ */
 const PROCESSES_MAX = 16_384;
 /** The kernel's limit of process ids (PID_MAX_LIMIT). */
 const PROCESSES_OF_MACHINE_MAX = 4_194_304;
@@ -339,7 +354,8 @@ function ipv6Of(input: unknown): Ipv6Ranges {
 function labelsOf(input: unknown): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const [key, value] of Object.entries(record(input ?? {}, 'labels'))) {
-    // The API would refuse the Node object again and again, and the node would never be ready.
+    // Labels are validated here, because otherwise the API would keep rejecting the Node object and the node would
+    // never become ready.
     const [wrong] = [...isQualifiedName(key), ...(typeof value === 'string' ? isLabelValue(value) : ['must be text'])];
     if (wrong !== undefined) fail(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
     labels[key] = value as string;
@@ -374,7 +390,7 @@ function dnsOf(input: unknown): DnsSettings {
   return { ...(upstream === undefined ? {} : { upstream: serversOf(upstream, 'dns.upstream') }), stubDomains };
 }
 
-/** Faults: CONFIG_INVALID. */
+/** Parses the setting `controllers`. Faults: CONFIG_INVALID. */
 export function parseControllers(input: unknown): NonNullable<NodeConfig['controllers']> {
   const given = record(input, 'controllers');
   known(given, 'controllers', ['process']);
@@ -405,7 +421,7 @@ function schedulerOf(input: unknown): NonNullable<NodeConfig['scheduler']> {
   return settings;
 }
 
-/** The command line has read the policy's file by now. */
+/** Parses the setting `audit`. The CLI has already read the policy file. */
 function auditOf(input: unknown): AuditSettings {
   const given = record(input, 'audit');
   known(given, 'audit', ['policy', 'maxSizeMb', 'maxBackups', 'maxAgeDays'], ['policyFile']);
@@ -418,7 +434,9 @@ function auditOf(input: unknown): AuditSettings {
   };
 }
 
-/** False: a node without metrics, logs and traces of its own. Faults: CONFIG_INVALID. */
+/**
+ * Parses the setting `telemetry`. False means that the node keeps no metrics, logs or traces. Faults: CONFIG_INVALID.
+ */
 export function parseTelemetry(input: unknown): TelemetrySettings | false {
   if (input === false) return false;
   if (input !== undefined && !isRecord(input))

@@ -37,10 +37,10 @@ export interface ControllerManagerSetup
     Pick<SchedulerSetup, 'policies'> {
   clientOf: (user: string) => Client;
   cache: Cache;
-  /** For the records of replicated volumes, which are no API objects. */
+  /** Reads the records of replicated volumes, which are not API objects. */
   reader: Pick<Reader, 'local'>;
   services: ServerServices;
-  /** The time that the server's thread has worked so far, where that is another thread than this one. */
+  /** Returns the total busy time of the server's thread. Set only if the controllers run outside that thread. */
   serverBusyMs?: () => number;
   times: Pick<NodeTimes, 'nodeGraceMs' | 'podEvictionMs'>;
   scheduler?: NodeConfig['scheduler'];
@@ -49,23 +49,23 @@ export interface ControllerManagerSetup
   rootCa: string;
 }
 
-/** What only the running controllers know. Followers have no actors. */
+/** Queries that only the running controllers can answer. Followers have no actors. */
 export interface ControllerViews {
   listActors(): Promise<ActorView[]>;
   viewActor(of: { kind: string; namespace: string; name: string }): Promise<ActorView | undefined>;
   explainPlacement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
-  /** The policies of the settings that place Pods, or run as a shadow. */
+  /** Returns the configured scheduling policies, both the active one and the shadow. */
   schedulingPolicies(): Promise<PolicyReport[]>;
 }
 
 export interface ControllerManager {
-  /** Begins to list and watch. */
+  /** Starts the informers, so that the caches are warm before the controllers start. */
   warm(): void;
-  /** Resolves when the copies have everything that the store has now. */
+  /** Resolves when the informer caches contain everything that the store has now. */
   caughtUp(): Promise<void>;
-  /** The store must have every write of the controllers that ran before. */
+  /** Starts the controllers. The store must already contain every write of the controllers that ran before. */
   start(term: number): void;
-  /** The copies stay warm. */
+  /** Stops the controllers. The informer caches stay warm. */
   stop(): void;
   close(): void;
   setRootCa(pem: string): void;
@@ -129,7 +129,7 @@ export function createControllerManager(setup: ControllerManagerSetup): Controll
   };
 }
 
-/** The nodes with a whole copy of a replicated volume; undefined for a volume of another kind. */
+/** Returns the nodes that have a complete copy of a replicated volume; undefined for any other kind of volume. */
 function wholeCopiesOf({ spec }: PersistentVolume, view: StoreView): readonly string[] | undefined {
   if (spec?.csi?.driver !== REPLICATED) return undefined;
   const copies = recordIn(view, spec.csi.volumeHandle)?.copies ?? [];

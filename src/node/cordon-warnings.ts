@@ -1,11 +1,11 @@
-/** Warnings for a user who cordons or drains a node: the data that no other schedulable node has. Pure. */
+/** Warnings for a user who cordons or drains a node that holds data which no other schedulable node has. Pure. */
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
 import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 
-/** Clients limit the size of headers. */
+/** The maximum number of warnings, since clients limit the size of response headers. */
 const WARNINGS_MAX = 10;
 
 export function cordonWarnings(
@@ -34,7 +34,7 @@ export function cordonWarnings(
     const name = claimOf(volume) ?? volume.metadata.name;
     if (volume.status?.phase === 'Bound')
       warnings.push(`${node} has the local-path volume of ${name}: its Pods cannot run on another node`);
-    // As those that a restore has saved.
+    // A retained volume also gets a warning; for example, a restore leaves such volumes behind.
     else if (volume.spec?.persistentVolumeReclaimPolicy === 'Retain')
       warnings.push(`${node} has the retained local-path volume of ${name}`);
   }

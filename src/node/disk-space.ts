@@ -1,13 +1,13 @@
 /**
- * Detects a full data disk before the log stalls: the log can continue for minutes or hours in preallocated files. Such a
- * voter is unreliable, and should not lead.
+ * Detects a full data disk before the Raft log stalls. The log can continue for minutes or hours in preallocated files,
+ * but a voter with a full disk is unreliable and should not lead.
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 
-/** The next file of the log (`segmentBytesDefault` in src/consensus/wal/wal.ts). */
+/** The free space needed for the next log segment (`segmentBytesDefault` in src/consensus/wal/wal.ts). */
 const NEEDED_BYTES = 16 * 1024 * 1024;
 const ROOM_LOOK_MS = 5000;
 const MB = 1_000_000;
@@ -15,7 +15,7 @@ const MB = 1_000_000;
 export interface DiskRoom {
   start(): void;
   stop(): void;
-  /** The alarm while the disk is full. */
+  /** Returns the alarm message while the disk is full. */
   alarm(): string | undefined;
 }
 
@@ -25,7 +25,7 @@ export function createDiskRoom(options: { disk: Pick<Disk, 'freeBytes'>; clock: 
   let alarm: string | undefined;
 
   async function look(): Promise<void> {
-    // The next write gives a better error than this failed query of the free space.
+    // A failure to read the free space is ignored, because the next write will give a better error.
     const free = await disk.freeBytes().catch(() => Infinity);
     const now = fullDisk(free);
     if (now !== undefined && alarm === undefined) log.warn(now);

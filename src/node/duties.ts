@@ -1,4 +1,7 @@
-/** The duties of the leader, done only while it leads: first objects, controllers, scheduler. A former leader writes nothing. */
+/**
+ * The work that a node does only while it is the leader: creating the default objects, and running the controllers and
+ * the scheduler. A former leader writes nothing.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
@@ -6,11 +9,11 @@ import { createApiEndpointsKeeper } from './api-endpoints.ts';
 import type { ControllerManager, ControllerViews } from './controller-manager.ts';
 import { createFirstObjects, type DutiesOptions } from './leader-objects.ts';
 
-/** The delay of the leader's duties: only the writes that have waited for this leader are urgent. */
+/** The delay before a new leader starts its duties, so that the urgent writes that waited for a leader go first. */
 const DUTIES_LATER_MS = 50;
 /**
- * The delay before the duties end: the new leader waits for this node's vote and its disk, and writes of the old term are
- * refused anyway.
+ * The delay before a former leader stops its duties. The new leader is waiting for this node's vote and disk, which
+ * come first, and writes from the old term are rejected anyway.
  */
 const DUTIES_END_MS = 20;
 

@@ -12,7 +12,10 @@ import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 
 const LOOK_MS = 2000;
-/** A file with the index up to which this disk was cleaned, so that a node that was away or stopped in the middle does it later. */
+/**
+ * The file with the log index up to which this disk has been purged, so that a node that was down or interrupted
+ * catches up later.
+ */
 const CLEANED = 'cleaned';
 const CLEANED_BYTES_MAX = 32;
 
@@ -75,7 +78,7 @@ async function readCleaned(disk: Disk): Promise<number> {
   const file = await disk.open(CLEANED);
   try {
     const index = Number(new TextDecoder().decode(await file.read(0, CLEANED_BYTES_MAX)));
-    // To clean once more costs a snapshot.
+    // An unreadable index counts as 0; purging again only costs a snapshot.
     return Number.isSafeInteger(index) ? index : 0;
   } finally {
     await file.close();

@@ -1,6 +1,6 @@
 /**
- * What `kontiki doctor` asks: GET /cluster/v1/examination of any node, which asks all other members over their links. With `?own`
- * the node answers for itself alone, for a member that the others do not reach.
+ * Serves `kontiki doctor`: GET /cluster/v1/examination on any node, which queries all other members over the peer
+ * links. With `?own` the node reports only on itself, which is used for a member that the others cannot reach.
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -11,12 +11,12 @@ import { healthFindings } from './health/findings.ts';
 import type { NodeStatus } from './status.ts';
 
 const METHOD = 'cluster.examine';
-/** A little more than the parts of an examination have. */
+/** The timeout for a member's examination: slightly longer than the timeouts of its individual checks. */
 const EXAMINATION_TIMEOUT_MS = 8000;
 const SELF_TEST_MS = 4000;
 
 export interface Examination {
-  /** By the name of the node. */
+  /** The findings of each node, keyed by node name. */
   nodes: Record<string, Finding[]>;
 }
 
@@ -30,7 +30,7 @@ export function createExamination(options: {
   status: () => NodeStatus;
   /** Runs the self-tests, and waits for them no longer than this. */
   testNow: (waitMs: number) => Promise<void>;
-  /** The examination of the machine; absent in a simulated one. */
+  /** Runs the checks of the machine; undefined on a simulated machine. */
   examine: ((neighbours: readonly Neighbour[]) => Promise<Finding[]>) | undefined;
 }): Examiner {
   const { wire, status, examine } = options;
@@ -77,7 +77,7 @@ export function createExamination(options: {
   };
 }
 
-/** Voters first: on them hangs most. */
+/** Lists the members with the voters first, since the cluster depends on them most. */
 const membersIn = ({ replica }: NodeStatus): string[] => [
   ...new Set([...replica.voters, ...replica.votersOutgoing, ...replica.learners]),
 ];
@@ -93,7 +93,7 @@ function neighboursIn(status: NodeStatus): Neighbour[] {
   });
 }
 
-/** What `kontiki status` says of the node, too. */
+/** Returns the findings about the node's state, which `kontiki status` also shows. */
 function stateFindings({ ready, unready, leaderless, replica }: NodeStatus): Finding[] {
   const alarms = replica.alarms.map((alarm): Finding => ({
     check: 'alarm',

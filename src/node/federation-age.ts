@@ -1,7 +1,7 @@
 /**
- * Says how old the state of other clusters is while a federation cannot decide: a condition of each binding of an object that was written
- * here, which `kontiki why` reads, and an Event of the object. Without a majority nothing else would change, so it would look as if all were
- * well elsewhere.
+ * Reports how stale the state of other clusters is while the federation has no quorum. It sets a condition, which
+ * `kontiki why` reads, on the binding of each object written in this cluster, and records an Event on the object.
+ * Without a quorum nothing else would change, so the other clusters would appear healthy.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
@@ -14,9 +14,11 @@ import { createEventRecorder, type EventRecorder, type EventRecorderSetup } from
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 
 const LOOK_MS = 5_000;
-/** Longer than elections of a federation over continents. */
+/**
+ * The age from which the state counts as stale. It is longer than an election in a federation that spans continents.
+ */
 const OLD_MS = 30_000;
-/** Bindings that are written in one look; the others follow in the next ones. */
+/** The maximum number of bindings written in one pass; the rest follow in later passes. */
 const WRITES_MAX = 100;
 const BINDINGS = ['resourcebindings', 'clusterresourcebindings'].map((resource): ResourceRef => ({
   group: 'work.karmada.io',
@@ -47,7 +49,7 @@ class Age {
   readonly #recorder: EventRecorder;
   readonly #beganMs: number;
   readonly #loop: Loop;
-  /** An earlier leader may have left conditions. */
+  /** Initially true, because an earlier leader may have left conditions on bindings. */
   #mayBeReported = true;
 
   constructor(options: AgeOptions, federation: Federation) {
@@ -83,7 +85,10 @@ class Age {
     else if (this.#mayBeReported) this.#mayBeReported = await this.#report(undefined);
   }
 
-  /** `sinceMs`: the state is of that time; undefined if it is current. Returns true if some bindings still have to be written. */
+  /**
+   * Sets or clears the staleness condition. `sinceMs` is the time of the last known state, or undefined if the state is
+   * current. Returns true if some bindings still have to be written.
+   */
   async #report(sinceMs: number | undefined): Promise<boolean> {
     const term = this.#options.term();
     if (term === undefined) return true;
@@ -126,7 +131,7 @@ class Age {
       const changed = { ...binding, status: { ...binding.status, conditions } } as KubeObject;
       await this.#options.client.update(resource, changed, { subresource: 'status', term });
     } catch (error) {
-      if (isApiError(error, 'Conflict') || isApiError(error, 'NotFound')) return; // The next look finds it as it is then.
+      if (isApiError(error, 'Conflict') || isApiError(error, 'NotFound')) return; // The next pass reads the binding again.
       throw error;
     }
     const { apiVersion, kind, ...metadata } = binding.spec.resource;

@@ -1,11 +1,11 @@
 /**
- * A node's part in requests of one cluster to the API of another (`apiserver/far-clusters.ts`). They go from the node that
- * was asked to the leader of its cluster, and from there to the leader of the other one. The caller's identity comes from the
- * caller's own cluster, so the target grants
+ * Proxies requests from one cluster to the API of another (`apiserver/far-clusters.ts`). A request goes from the node
+ * that received it to the leader of its cluster, and from there to the leader of the target cluster. The caller's
+ * identity comes from the caller's own cluster, so the target grants
  *
- *   - the caller's permissions in the target, if its administrator accepts that cluster's users ('kontiki federation accept
- *     users');
- *   - else what visitors may do in shared namespaces, if the caller may do the same at home.
+ * - the caller's permissions in the target, if its administrator accepts that cluster's users ('kontiki federation
+ *   accept users');
+ * - otherwise the permissions of remote users in shared namespaces, if the caller may do the same in its own cluster.
  */
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
 import { ApiError } from '#src/api/api-error.ts';
@@ -35,12 +35,12 @@ import type { Ground } from './shared-parts.ts';
 const PATH = 'proxy';
 const BY_LEADER = 'federation.proxy';
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
-/** The certificate by which this node asks its own API. A new one is made in time. */
+/** The lifetime of the certificate with which this node calls its own API. It is renewed before it expires. */
 const CERTIFICATE_DAYS = 2;
 const RENEW_MS = 86_400_000;
-/** Streams into a Pod, by which one gets all that the Pod has. */
+/** The subresources that open a stream into a Pod, and so give access to everything that the Pod has. */
 const INTO_PODS = new Set(['exec', 'attach', 'portforward']);
-/** Names that mean something else in each cluster. */
+/** Matches reserved names, which mean something different in each cluster. */
 const OWN_NAMES = /^(?:system|kontiki):/u;
 
 interface Passed {
@@ -54,7 +54,7 @@ export class FederationProxy implements FarClusters {
   readonly #current: () => Federation | undefined;
   #own: { untilMs: number; api: Promise<OwnApi> } | undefined;
 
-  /** `current`: the federation, while this node leads its cluster. */
+  /** `current` returns the federation while this node is its cluster's leader. */
   constructor(ground: Ground, current: () => Federation | undefined) {
     this.#ground = ground;
     this.#current = current;
@@ -65,7 +65,7 @@ export class FederationProxy implements FarClusters {
     });
   }
 
-  /** Answers the other clusters. */
+  /** Starts serving proxied requests from other clusters. */
   answer(federation: Federation): void {
     federation.onStream(PATH, async (from, header, stream) => {
       const request = header as FarRequest;
@@ -87,7 +87,10 @@ export class FederationProxy implements FarClusters {
     return (await this.#fromHere(passed)) as ByteStream;
   }
 
-  /** On the leader: the stream to the other cluster, or what answers for this one. */
+  /**
+   * Runs on the leader. Returns the stream to the target cluster, or a handler that serves the request if this cluster
+   * is the target.
+   */
   async #fromHere({ cluster, request, identity }: Passed): Promise<ByteStream | ((stream: ByteStream) => void)> {
     const federation = this.#current();
     if (federation === undefined)
@@ -122,12 +125,12 @@ export class FederationProxy implements FarClusters {
     return this.#own.api;
   }
 
-  /** As whom the request of another cluster is answered. Faults: FEDERATION_FORBIDDEN. */
+  /** Returns the identity under which a request from another cluster is served. Faults: FEDERATION_FORBIDDEN. */
   async #judge(federation: Federation, from: string, { method, url, user, isAllowed }: FarRequest): Promise<Identity> {
     const client = this.#ground.clientOf('system:federation', 'system:masters');
     const visitor = visitorOf(from, federation.certificateOf?.(from));
     const { route } = parseTarget(url);
-    // What this cluster may do elsewhere is not for others.
+    // Other clusters must not use this cluster's permissions in a third cluster.
     if (farClusterOf(route) !== undefined)
       throw new Fault('FEDERATION_FORBIDDEN', 'requests cannot be proxied through a second cluster', 'never');
     const visitors = [anyVisitorOf(federation.name), ...(isAllowed ? [visitorsGroupOf(federation.name), visitor] : [])];
@@ -141,7 +144,7 @@ export class FederationProxy implements FarClusters {
       const message = `${user} may not do this in cluster ${from}, and cluster ${federation.self} does not accept its users; 'kontiki federation accept users --from ${from} --name ${user}' there changes that`;
       throw new Fault('FEDERATION_FORBIDDEN', message, 'never');
     }
-    // Whom this cluster calls authenticated are its own users.
+    // Only users whom this cluster recognizes as its own get the group system:authenticated.
     const identity =
       isKnown && !isTrusted
         ? { user, groups: [...visitors, 'system:authenticated'] }
@@ -150,7 +153,7 @@ export class FederationProxy implements FarClusters {
       return identity;
     const { name = '', namespace = '', subresource = '' } = route;
     const verb = method === 'GET' ? 'get' : 'create';
-    // Rights of his own, and not those of all visitors, lead into any Pod.
+    // A user may enter any Pod only with permissions of their own, not with those granted to all remote users.
     const own = { ...identity, groups: isKnown ? ['system:authenticated'] : [] };
     if (await may(own, { verb, group: '', resource: 'pods', subresource, namespace, name })) return identity;
     const reach = await reachOf(client, await podOf(client, namespace, name));
@@ -173,7 +176,7 @@ async function podOf(client: Client, namespace: string, name: string): Promise<P
   }
 }
 
-/** Both directions, until one of them is cut. */
+/** Copies bytes in both directions between two streams, until one of them is cut. */
 function join(one: ByteStream, other: ByteStream): void {
   const copy = async (from: ByteStream, to: ByteStream): Promise<void> => {
     try {

@@ -17,17 +17,17 @@ import { explainFlow, type FlowFacts, type Verdict } from '#src/network/explain-
 const PATH = 'reach';
 const TIMEOUT_MS = 5_000;
 
-/** A port of a Service that clusters export, or of one endpoint: NAMESPACE/NAME/HOST. */
+/** A port of an exported Service, or of one of its endpoints (NAMESPACE/NAME/HOST). */
 export interface AskedPort {
   service: string;
   port: number;
   protocol: string;
 }
 
-/** One of the clusters in which a connection may end. */
+/** The trace result for one of the clusters that may receive the connection. */
 export interface FarFlow extends Verdict {
   cluster: string;
-  /** HOST:PORT of its relays. */
+  /** The HOST:PORT addresses of that cluster's relays. */
   relays: string[];
 }
 
@@ -36,7 +36,7 @@ export interface ReachOptions {
   table: () => RelayTable | undefined;
 }
 
-/** Faults: FEDERATION_REQUEST. */
+/** Validates a trace request. Faults: FEDERATION_REQUEST. */
 export function parseAskedPort(given: unknown): AskedPort {
   const { service, port, protocol = 'TCP' } = (given ?? {}) as Partial<Record<keyof AskedPort, unknown>>;
   const isService = typeof service === 'string' && /^[^/]+(\/[^/]+){1,2}$/.test(service);
@@ -46,13 +46,16 @@ export function parseAskedPort(given: unknown): AskedPort {
   throw new Fault('FEDERATION_REQUEST', message, 'never');
 }
 
-/** Answers the other clusters, and returns what asks them. */
+/** Starts serving trace requests from other clusters, and returns the function that sends such requests to them. */
 export function answerReach(federation: Federation, options: ReachOptions): (asked: AskedPort) => Promise<FarFlow[]> {
   federation.onAsk(PATH, async (_from, body) => await fromRelay(parseAskedPort(body), options));
   return async (asked) => await reach(federation, asked, options);
 }
 
-/** Where the relays of this cluster take such a connection; they use the clusters in turn. */
+/**
+ * Traces the connection in each cluster to which this cluster's relays would send it; the relays use those clusters in
+ * turn.
+ */
 async function reach(federation: Federation, asked: AskedPort, { table }: ReachOptions): Promise<FarFlow[]> {
   const { outlets = [], peers = {} } = table() ?? {};
   const outlet = outlets.find(
@@ -74,7 +77,7 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
   );
 }
 
-/** The second half of the path, in the exporting cluster. */
+/** Traces the second half of the path, from the relay to the Pods in the exporting cluster. */
 async function fromRelay({ service, port, protocol }: AskedPort, { client, table }: ReachOptions): Promise<Verdict> {
   const exported = table()?.exported[service];
   const ports = protocol === 'UDP' ? exported?.udpPorts : exported?.ports;
@@ -96,7 +99,10 @@ async function fromRelay({ service, port, protocol }: AskedPort, { client, table
   return explainFlow({ ...facts, pods: [...facts.pods, relay] }, { from, to, port: String(port) });
 }
 
-/** Connections come from the network of the relay's node, as from a Pod there. */
+/**
+ * Returns a host-network Pod that represents the relay, since relayed connections come from the network of the relay's
+ * node.
+ */
 const relayOn = ({ metadata, status }: Node): Pod => ({
   metadata: { name: `relay on ${metadata.name}`, namespace: '', uid: 'relay' },
   spec: { hostNetwork: true, nodeName: metadata.name ?? '', containers: [] },

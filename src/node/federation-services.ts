@@ -1,6 +1,7 @@
 /**
- * A node's part in Services over clusters: its relay follows the table that the leader of the cluster keeps in the store. When the cluster
- * has left its federation, the leader also removes what that has marked and made in it.
+ * A node's work for multi-cluster Services: its relay follows the table that the cluster's leader keeps in the store.
+ * When the cluster has left its federation, the leader also removes the marks and objects that the federation created
+ * in it.
  */
 import { createLoop, type Loop } from '#src/base/loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -20,12 +21,12 @@ import type { Ground } from './shared-parts.ts';
 const TABLE_KEY = '/kontiki/federation/relay';
 const LOOK_MS = 1_000;
 const DEADLINE_MS = 10_000;
-/** Between the port of the node's links and that of its relay. */
+/** The offset between a node's peer port and the port of its relay. */
 const PORT_STEP = 1_000;
 
 interface TableRecord {
   table: RelayTable;
-  /** The federation and the member that it is for: a table of an earlier one says nothing. */
+  /** The federation and member that the table is for. A table from an earlier membership is ignored. */
   bond: string;
 }
 
@@ -39,7 +40,7 @@ export class ServicesPart {
   #seen = '';
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
-  /** There may be marks of a federation that this cluster has left. */
+  /** Whether the cluster may still contain marks from a federation, which must be removed after leaving it. */
   #hasMarks = false;
   #isLeaving = false;
 
@@ -71,7 +72,7 @@ export class ServicesPart {
     });
   }
 
-  /** From now on the cluster belongs to a federation, or may. */
+  /** Call this once the cluster belongs to a federation, or may belong to one. */
   start(): void {
     this.#unsubscribe ??= this.#ground.replica.members.onLeadership((term) => (this.#term = term));
     this.#hasMarks = selfOf(this.#ground.replica.reads.local()) !== undefined;
@@ -85,7 +86,7 @@ export class ServicesPart {
     this.#keeper?.stop();
   }
 
-  /** The leader's part. */
+  /** Writes the relay table to the store. Runs on the leader. */
   async keepTable(table: RelayTable | undefined): Promise<void> {
     const { reads, writes } = this.#ground.replica;
     const view = reads.local();
@@ -106,14 +107,17 @@ export class ServicesPart {
     return self !== undefined && record?.bond === membershipText(self) ? record.table : undefined;
   }
 
-  /** Undefined if the cluster is in no federation now. */
+  /** Returns the cluster's membership record; undefined if it is currently in no federation. */
   #membershipIn(view: StoreView): SelfRecord | undefined {
     const self = selfOf(view);
     const isIn = self !== undefined && endedMembership(self, this.#ground.own.identity.clusterId) === undefined;
     return isIn ? self : undefined;
   }
 
-  /** A cluster that was restored joins again, and needs its marks then. */
+  /**
+   * Cleans up after the cluster has left its federation. A restored cluster keeps its marks, because it needs them when
+   * it rejoins.
+   */
   #leaveIfLeft(view: StoreView): void {
     const known = selfOf(view);
     if (known !== undefined && known.removed === undefined) this.#hasMarks = true;
@@ -141,7 +145,7 @@ export class ServicesPart {
     const membership = self === undefined ? '' : membershipText(self);
     const seen = `${membership} ${view.get(TABLE_KEY)?.modRevision}`;
     if (seen !== this.#seen) {
-      // A relay has the certificates of one membership.
+      // A relay has the certificates of one membership, so it is stopped when the membership changes.
       if (!this.#seen.startsWith(`${membership} `)) this.#keeper?.use(undefined);
       this.#seen = seen;
       this.#keeper?.use(this.table());

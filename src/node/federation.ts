@@ -1,6 +1,7 @@
 /**
- * A node's part in its cluster's federation. src/federation is loaded lazily, when the cluster belongs to one or a request
- * needs it. Until then there are only the names below, and a key that is checked when this node becomes the leader.
+ * Connects a node to its cluster's federation. src/federation is loaded lazily, when the cluster belongs to a
+ * federation or a request needs it. Until then only the names below are in use, and one store key that is checked when
+ * this node becomes the leader.
  */
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -38,10 +39,10 @@ const WHY = 'why';
 const REACH = 'reach';
 const WHY_TIMEOUT_MS = 3000;
 const CALL_TIMEOUT_MS = 60_000;
-/** Nodes at which other clusters look for this one. */
+/** The maximum number of node addresses at which other clusters try to reach this one. */
 const ADDRESSES_MAX = 5;
 
-/** What stands on the ground beside this node's part in the federation of its cluster. */
+/** Adds the node's federation component to a context type. */
 export type Allied<T> = T & { federation: FederationPart };
 
 export class FederationPart {
@@ -57,7 +58,7 @@ export class FederationPart {
   #unsubscribe: (() => void) | undefined;
   #federation: Federation | undefined;
   #explain: Why['explain'] | undefined;
-  /** Traces a connection in other clusters. */
+  /** Traces a connection in other clusters; undefined until the federation is running. */
   #reach: ((asked: AskedPort) => Promise<FarFlow[]>) | undefined;
   #services: Promise<ServicesPart> | undefined;
   #proxy: Promise<FederationProxy> | undefined;
@@ -72,12 +73,15 @@ export class FederationPart {
     this.#explain = explain;
   }
 
-  /** What another cluster says about its copy of an object; undefined if it is this cluster, or there is no answer. */
+  /**
+   * Returns another cluster's explanation of its copy of an object; undefined if `cluster` is this cluster or does not
+   * respond.
+   */
   async whyIn(cluster: ClusterName, of: Asked): Promise<Explanation | undefined> {
     try {
       return (await this.#call(WHY, { cluster, of })) as Explanation | undefined;
     } catch {
-      return undefined; // Falls back to what is stored here.
+      return undefined; // The caller falls back to what is stored in this cluster.
     }
   }
 
@@ -106,7 +110,7 @@ export class FederationPart {
     };
   };
 
-  /** The node has all that its parts need. */
+  /** Call this once the node has all the dependencies that federation needs. */
   open(ground: Ground): void {
     this.#ground = ground;
     const { wire, replica, options } = ground;
@@ -133,7 +137,7 @@ export class FederationPart {
   }
 
   start(): void {
-    // A node that does not lead has a relay, too.
+    // Followers check too, because every node runs a relay.
     this.#looking?.start();
     this.#unsubscribe = this.#ground?.replica.members.onLeadership((term) => {
       this.#term = term;
@@ -186,7 +190,7 @@ export class FederationPart {
     ),
   ];
 
-  /** The cluster's leader does it, whichever node is asked. */
+  /** Runs a federation task on the cluster's leader, whichever node received the request. */
   async #call(what: string, body: unknown): Promise<unknown> {
     const { replica, wire } = this.#ground!;
     const { leader, self } = replica.members.status();
@@ -205,7 +209,10 @@ export class FederationPart {
     return (await this.#reach?.(parseAskedPort(body))) ?? [];
   }
 
-  /** What this cluster accepts of the others is its own decision, and needs none of them. */
+  /**
+   * Changes or lists what this cluster accepts from the others. That is a local decision, which involves no other
+   * cluster.
+   */
   async #decide(what: 'accept' | 'refuse' | 'accepts', body: unknown): Promise<unknown> {
     if (this.#federation === undefined || this.#term === undefined) {
       const message = "this cluster takes part in no federation now; 'kontiki federation status' says why";
@@ -232,7 +239,7 @@ export class FederationPart {
     }
   }
 
-  /** Undefined when this cluster belongs to no federation. */
+  /** Returns the federation coordinator; undefined if this cluster belongs to no federation. */
   async #coordinator(): Promise<Coordinator | undefined> {
     const isMember = this.#ground?.replica.store.get(SELF_KEY) !== undefined;
     return isMember || this.#loaded !== undefined ? await this.#load() : undefined;
@@ -304,19 +311,19 @@ export class FederationPart {
   }
 }
 
-/** The identity of another cluster's users here: they see shared namespaces, and no Secrets. */
+/** Returns the identity that another cluster's users have here. It can read shared namespaces, but no Secrets. */
 function identityOf(federation: Federation, from: ClusterName): Identity {
   const visitor = visitorOf(from, federation.certificateOf?.(from));
   return { user: visitor, groups: ['system:authenticated', visitorsGroupOf(federation.name), visitor] };
 }
 
-/** Voters are the nodes that stay longest. */
+/** Returns the addresses to give to other clusters. Voters are used because they are the longest-lived nodes. */
 function addressesOf({ replica }: Ground): string[] {
   const { voters, addresses } = replica.members.status();
   return voters.flatMap((id) => addresses[id] ?? []).slice(0, ADDRESSES_MAX);
 }
 
-/** Of nodes that take Pods now. The leader's scheduler holds these objects already. */
+/** Returns the capacity of the currently schedulable nodes. The leader's scheduler already caches these objects. */
 async function capacityOf({ cache }: Ground): Promise<Capacity> {
   const nodes = cache.whole<Node>(NODES);
   const pods = cache.whole<Pod>(PODS);

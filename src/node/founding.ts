@@ -1,7 +1,8 @@
 /**
- * Decides whether a server with an empty data directory and no `join` may found a cluster. A new cluster at the address of an old
- * member looks to its operator like the loss of all data. So an installed node founds one only when `kontiki up` has asked for it,
- * and no node does in a directory that is about to rejoin, whichever supervisor starts it.
+ * Decides whether a server with an empty data directory and no `join` setting may create a new cluster. A new cluster
+ * at an old member's address looks to its operator like the loss of all data. So an installed node creates one only
+ * when `kontiki up` has requested it, and no node does in a directory that is about to rejoin, whichever supervisor
+ * starts it.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -11,7 +12,7 @@ export const MAY_FOUND = 'may-found';
 /** A file that exists from the moment a command empties the directory until its node has joined again. */
 export const AWAITS_JOIN = 'awaits-join';
 
-/** Faults: CLUSTER_EMPTY_DIRECTORY. */
+/** Throws unless this node may create a new cluster. Faults: CLUSTER_EMPTY_DIRECTORY. */
 export async function requireMayFound(disk: Pick<Disk, 'exists'>, isInstalled: boolean): Promise<void> {
   if (await disk.exists(MAY_FOUND)) return;
   if (await disk.exists(AWAITS_JOIN))

@@ -1,4 +1,7 @@
-/** /cluster/v1/images, for `kontiki image`. Roles give these routes as the resource `images` of `kontiki.io`, in a namespace or in all. */
+/**
+ * The routes at /cluster/v1/images, for `kontiki image`. RBAC roles grant them as the resource `images` in the group
+ * `kontiki.io`, in one namespace or in all.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
@@ -14,13 +17,13 @@ import { clusterRoute, jsonOf } from './cluster-route.ts';
 
 const IMAGES = { group: 'kontiki.io', version: 'v1', resource: 'images' };
 const LOADS_AT_ONCE_MAX = 8;
-/** An upload ends when its client sends nothing for this long. */
+/** An upload is aborted when its client sends nothing for this long. */
 const UPLOAD_IDLE_MS = 300_000;
 const PODS_A_PAGE = 500;
 
 export interface ImageList {
   nodes: NodeImages[];
-  /** Absent in the answer of an earlier release. */
+  /** The loaded images. Absent in a response from an earlier release. */
   loaded?: LoadedImage[];
 }
 
@@ -30,7 +33,7 @@ const inNamespace = (verb: string): Need => [
   (asked) => [{ verb, resource: IMAGES, namespace: namespaceOf(asked) }],
 ];
 
-/** `client` may read all Pods and namespaces. */
+/** Returns the image routes. `client` must be allowed to read all Pods and Namespaces. */
 export function imageRoutes({
   images,
   client,
@@ -46,7 +49,7 @@ export function imageRoutes({
     const namespace = namespaceOf(call);
     const nodes = await images.list();
     if (namespace === undefined) {
-      // The administrator sees what the nodes have also while there is no quorum.
+      // Errors are ignored, so that an administrator can see the nodes' images even without a quorum.
       const loaded = await readLoadedImages(client).catch(() => undefined);
       return { nodes, ...(loaded && { loaded }) };
     }
@@ -92,7 +95,7 @@ export function imageRoutes({
     return { deliveries: await images.remove(image, namespace) };
   }
 
-  // It reads any image of any node, so a right in one namespace is not enough.
+  // A push can read any image on any node, so permission in one namespace is not enough.
   const everywhere: Need = ['signed-in', () => [{ verb: 'create', resource: IMAGES }]];
   const routes = [
     clusterRoute('GET images', inNamespace('list'), list),
@@ -123,7 +126,7 @@ function imageOf(body: unknown): string {
   throw new Fault('CLUSTER_REQUEST', 'image: the name of an image is needed', 'never');
 }
 
-/** Finds a Pod that could not restart without the image; `NAMESPACE/NAME`. */
+/** Finds a Pod that could not restart without the image, and returns its `NAMESPACE/NAME`. */
 async function podWith(
   client: Client,
   { image, namespace }: { image: string; namespace: string | undefined },

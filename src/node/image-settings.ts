@@ -1,4 +1,7 @@
-/** The settings `images`: whose login has to be good for images that are on this node already. Pure. */
+/**
+ * Parses the setting `images`: when a Pod's registry credentials must be verified for an image that is already on this
+ * node. Pure.
+ */
 import { isRecord } from '#src/base/is-record.ts';
 import { readImageReference } from '#src/base/image-reference.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
@@ -12,7 +15,7 @@ const isEntry = (value: unknown): boolean =>
   wrongImageName(value.replace(/\/\*$/, '/x')) === undefined &&
   readImageReference(value).version === '';
 
-/** `fail` says what is wrong with which setting. */
+/** Parses the setting. `fail` reports an invalid field. */
 export function imageVerificationOf(
   input: unknown,
   fail: (field: string, value: unknown, want: string) => never,

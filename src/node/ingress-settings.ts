@@ -1,4 +1,4 @@
-/** The settings `ingress`: how this node takes traffic from outside. Pure. */
+/** Parses the setting `ingress`, which configures how this node accepts external traffic. Pure. */
 import { parseCidr } from '#src/api/cidr.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
@@ -11,14 +11,14 @@ const YEAR_SECONDS = 31_536_000;
 /** Each worker keeps one core busy at most. */
 const WORKERS_MAX = 64;
 
-/** An address alone is a range, too. */
+/** Parses a CIDR range. A single address counts as a range too. */
 const rangeOf = (value: unknown): string | undefined => {
   if (typeof value !== 'string') return undefined;
   const range = value.includes('/') ? value : `${value}/${value.includes(':') ? 128 : 32}`;
   return parseCidr(range) === undefined ? undefined : range;
 };
 
-/** `fail` says what is wrong with which setting. */
+/** Parses the setting. `fail` reports an invalid field. */
 export function ingressOf(
   input: unknown,
   fail: (field: string, value: unknown, want: string) => never,
@@ -56,7 +56,7 @@ const secretOf = (value: unknown, fail: FailWith): string =>
     ? value
     : fail('ingress.defaultCertificate', value, 'NAMESPACE/NAME of a Secret');
 
-/** Returns the value of the header; '' sends none. */
+/** Returns the value of the Strict-Transport-Security header; '' disables the header. */
 function strictTransportOf(value: unknown, fail: FailWith): string {
   const want = 'false, or a mapping with maxAgeSeconds, includeSubDomains and preload';
   if (value === false) return '';

@@ -1,6 +1,6 @@
 /**
- * The kubelet's own HTTP server. It listens at the node's address, which its certificate names, and the Node's status has its
- * port.
+ * The kubelet's own HTTP server. It listens on the node's address, which its certificate covers, and its port is
+ * published in the Node's status.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -18,7 +18,7 @@ const NO_SERVER: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-/** Starts the kubelet's server in the background. A port that is taken does not keep the node from starting. */
+/** Starts the kubelet's server in the background. The node starts even if the port is in use. */
 export function startKubeletServer(options: {
   ports: Ports;
   own: NodeIdentity;
@@ -43,7 +43,7 @@ export function startKubeletServer(options: {
   );
 }
 
-/** Reports when the certificates expire, that of the node's links and that of its servers, and a renewal that is late. */
+/** Exports metrics for the expiry of the node's peer and serving certificates, and for an overdue renewal. */
 function exportCertificateMetrics({
   ports: { crypto, clock },
   own: { keys },

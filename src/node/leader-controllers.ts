@@ -1,4 +1,4 @@
-/** Builds the controllers and the scheduler of a server, with what they need from its other parts. */
+/** Builds a server's controllers and scheduler, and connects them to its other components. */
 import { NODES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { createRequestSigner } from '#src/cluster/request-signer.ts';
 import { aggregatedApis } from './aggregated-apis.ts';
@@ -16,7 +16,7 @@ import type { OwnMetricApis } from './own-metric-apis.ts';
 import { isHeard } from './peer-liveness.ts';
 import { agentOf, type Ground } from './shared-parts.ts';
 
-/** A little longer than the node itself waits for its driver. */
+/** The timeout for a volume driver call on another node: slightly longer than that node itself waits for its driver. */
 const DRIVER_CALL_MS = 125_000;
 
 export function controllersOf(ground: Ground, metricApis: OwnMetricApis | undefined): ControllerManager {

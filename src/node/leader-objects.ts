@@ -1,4 +1,7 @@
-/** The objects that every cluster has: the leader gives them to a new cluster, and those that an older one lacks. */
+/**
+ * The default objects of every cluster. The leader creates them in a new cluster, and adds those that an older cluster
+ * lacks.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -34,32 +37,35 @@ export interface DutiesOptions {
   proposer: Proposer;
   quotas: QuotaKeeper;
   disk: Disk;
-  /** Calls back when the certificates and trust roots in `own` have changed. */
+  /** Registers a callback for when the certificates and trust roots in `own` change. */
   onRenewal: NodeCertificates['onRenewal'];
   own: NodeIdentity;
   clientAddress: ClientAddress | undefined;
   manifests: Manifests;
   apiHost: string;
   apiPort: number;
-  /** The port of the Service at which Pods find all API servers. */
+  /** The port of the Service through which Pods reach the API servers. */
   servicePort: number;
 }
 
 const RETRY_MS = 200;
-/** The delay in a cluster that has its objects: the writes that have waited for this leader go first. */
+/**
+ * The delay before checking the objects in an existing cluster, so that the writes that waited for this leader go
+ * first.
+ */
 const LATER_MS = 1000;
 const BOOTSTRAP_DEADLINE_MS = 10_000;
 const DNS_SERVICE = { apiVersion: 'v1', kind: 'Service', metadata: { namespace: 'kube-system', name: 'kube-dns' } };
 
 export interface FirstObjects {
-  /** Gives the objects, at once if the cluster is new. */
+  /** Starts creating the default objects, immediately if the cluster is new. */
   start(): void;
-  /** The trust roots have changed. */
+  /** Publishes the trust roots after they have changed. */
   publishTrust(term: number): void;
   stop(): void;
 }
 
-/** `leading` returns the term in which this node leads. */
+/** Creates the writer of the default objects. `leading` returns the term in which this node leads. */
 export function createFirstObjects(
   options: DutiesOptions,
   admin: Client,
@@ -75,9 +81,10 @@ export function createFirstObjects(
     await publishAuthentication(admin, { client, frontProxy, frontProxyNames: [FRONT_PROXY_NAME], ended }, { term });
   }
 
-  /** Idempotent. */
+  /** Creates the missing default objects. Idempotent. */
   async function give(term: number): Promise<void> {
-    // The bootstrap runs only once: its record in the data directory is kept up to date from then on, and would be set back.
+    // The bootstrap transaction runs only once: its record is updated afterwards, and running it again would reset that
+    // record.
     const newCluster = isBootstrapped ? undefined : own.newCluster;
     if (newCluster) await options.proposer.propose([newCluster.transaction], { deadlineMs: BOOTSTRAP_DEADLINE_MS });
     const serviceCidr = own.identity.ranges.services;
@@ -94,7 +101,7 @@ export function createFirstObjects(
     isBootstrapped = true;
   }
 
-  /** Until the objects are there, or this term is over. */
+  /** Retries until the objects exist or this term ends. */
   const giving = createLoop({
     clock,
     pauseMs: RETRY_MS,

@@ -1,5 +1,6 @@
 /**
- * What every node does first, server or agent: it finds its cluster, opens its links to other nodes, and gets its network.
+ * The first startup steps of every server and agent: finding its cluster, opening its links to other nodes, and
+ * preparing its network.
  * Read next: bootstrap.ts.
  */
 import { type Ipv6Ranges, secondAddress, secondRange } from '#src/api/second-family.ts';
@@ -22,7 +23,7 @@ const NO_CLIENT_ADDRESS: ExpiringProblemKind = {
   expiresMs: Infinity,
 };
 
-/** What a node has before it joins consensus. */
+/** A node's identity and peer links, which it has before it joins consensus. */
 export interface Links {
   own: NodeIdentity;
   wire: Wire;
@@ -32,7 +33,10 @@ export interface Links {
   podNetwork: RuntimeInfo['network'];
 }
 
-/** The identity of the node, from its directory, from a new cluster, or from the one that it joins; and its links to others. */
+/**
+ * Obtains the node's identity (from its data directory, by creating a cluster, or by joining one), and opens its links
+ * to other nodes.
+ */
 export async function openLinks(
   options: NodeOptions,
   {
@@ -41,7 +45,7 @@ export async function openLinks(
     ...judges
   }: {
     version: string;
-    /** Called before the first link. */
+    /** Called before the first link is opened. */
     prepare?: (own: NodeIdentity) => Promise<void>;
   } & Pick<WireOptions, 'refusal' | 'isKin' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
 ): Promise<Links> {
@@ -79,9 +83,9 @@ export async function openLinks(
 
 export interface PreparedNetwork {
   addresses: NodeAddresses;
-  /** IPv6 ranges of Pods, where this node can give them. */
+  /** The IPv6 Pod range, if this node can assign IPv6 addresses. */
   secondPods: string | undefined;
-  /** The node has rights on the network of its machine, and can answer for further addresses there. */
+  /** Whether the node has network privileges on its machine, and so can hold additional addresses there. */
   isRouted: boolean;
 }
 
@@ -106,7 +110,10 @@ export async function prepareNetwork(
   return { addresses, secondPods: second?.pods, isRouted };
 }
 
-/** The network of this node, as the data plane needs it. `second`: the ranges of IPv6, where the machine has it. */
+/**
+ * Returns this node's network in the form that the data plane needs. `second` holds the IPv6 ranges, if the machine has
+ * IPv6.
+ */
 function nodeNetworkOf(
   { network }: NodeOptions['config'],
   identity: Identity,

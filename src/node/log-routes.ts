@@ -1,6 +1,6 @@
 /**
- * `GET /telemetry/v1/logs`: lines of containers on all nodes, also of Pods that are gone, for users who may read the logs of these
- * Pods' namespaces (`get pods/log`). docs/reference/metrics.md lists the parameters.
+ * `GET /telemetry/v1/logs`: container log lines from all nodes, including those of deleted Pods, for users who may read
+ * logs in the Pods' namespaces (`get pods/log`). docs/reference/metrics.md lists the parameters.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
@@ -30,7 +30,7 @@ import { ownHistory, WHOLE_HISTORY, type OwnHistory } from './own-history.ts';
 
 const PATH = '/telemetry/v1/logs';
 export const SEARCH_MS_MAX = 30_000;
-/** Of all users together. Each search may read all that a node has. */
+/** The maximum number of concurrent searches, across all users. Each search may read all logs that a node has. */
 const SEARCHES_MAX = 20;
 const FOLLOWERS_MAX = 200;
 const SELF: Identity = { user: 'system:apiserver', groups: ['system:masters'] };
@@ -41,7 +41,10 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
   let searches = 0;
   let followers = 0;
 
-  /** Undefined: the user may read all logs. @throws ApiError 403. */
+  /**
+   * Returns the namespaces whose logs the user may read, or undefined if the user may read all logs. @throws ApiError
+   * 403.
+   */
   async function namespacesFor(identity: Identity, { namespace, pod }: LogQuery): Promise<string[] | undefined> {
     const verbs = registry.verbsFor(identity);
     const require = (one: string | undefined): void =>
@@ -79,7 +82,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     );
   }
 
-  /** Those that the user may list. */
+  /** Returns the Events that match the filter and that the user may list. */
   async function eventsFor(identity: Identity, filter: LogFilter): Promise<Event[]> {
     const client = registry.clientFor(identity);
     const lists = (filter.namespaces ?? [undefined]).map(async (namespace) => {
@@ -94,7 +97,10 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     return (await Promise.all(lists)).flat();
   }
 
-  /** Those of `pod` only, if it is given: the user may have no right to others. */
+  /**
+   * Returns the spans of a trace. If `pod` is given, only its spans are returned, since the user may not be allowed to
+   * see others.
+   */
   async function spansOf(
     question: TraceQuestion,
     pod: string | undefined,
@@ -127,7 +133,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     const found = await ownAnswers(own, answers);
     const merged = mergeLogs(found, events, filter);
     if (!follow) {
-      // A trace already shows what happened.
+      // For a trace, its spans are merged into the log entries to show what happened.
       const entries =
         trace === undefined
           ? merged.entries
@@ -150,7 +156,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
         begin: { found, entries: merged.entries, away },
       });
     } catch (error) {
-      // Its head has been sent: the client sees a broken answer.
+      // The response head has already been sent, so the response can only be aborted.
       response.abort(messageOf(error));
     }
   }
@@ -172,7 +178,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
     }
   }
 
-  // The answer has the namespaces in which the caller may read logs.
+  // Any signed-in user may call the route; the response covers only the namespaces in which the user may read logs.
   return [{ method: '*', path: PATH, needs: 'signed-in', lasts: true, answer }];
 }
 
@@ -190,7 +196,7 @@ const ANSWER_MS_MAX = 10_000;
 
 type Away = { node: string; why: string };
 
-/** Sends new lines of all nodes to one client, as JSON lines, until it goes away. */
+/** Streams new log lines from all nodes to one client, as JSON lines, until the client disconnects. */
 async function followLogs(options: {
   telemetry: Telemetry;
   clock: Clock;
@@ -210,7 +216,7 @@ async function followLogs(options: {
     if (!response.write(new TextEncoder().encode(text))) await response.drained();
   }
 
-  /** A node that goes away is named once, and again when it has been back. */
+  /** Reports each unreachable node once, and again only if it has been reachable in between. */
   async function reportAway(away: readonly Away[]): Promise<void> {
     await write(away.filter(({ node }) => !missing.has(node)).map((one) => ({ kind: 'away', ...one })));
     missing.clear();

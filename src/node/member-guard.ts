@@ -1,7 +1,7 @@
 /**
- * Keeps out processes of a removed member, and those started from a copy of a data directory that may lack what the member
- * has acknowledged (docs/developers/raft-traps.md A3.12). Such peers are refused here, and this node exits if it is refused
- * for that reason.
+ * Rejects peers that belong to a removed member, or that were started from a copy of a data directory which may lack
+ * what the member has acknowledged (docs/developers/raft-traps.md A3.12). If this node is itself rejected as such a
+ * copy, it exits.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -10,23 +10,32 @@ import type { Records } from '#src/cluster/records.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { type Caller, COPY, type Relative, type Wire } from '#src/consensus/wire/wire.ts';
 
-/** The part of a refusal that tells a process to exit. */
+/** The text in a rejection that tells the rejected process to exit. */
 const OLDER_COPY = 'an older copy, which may lack what the node has promised,';
-/** The refusal itself is truncated to fit a WebSocket close frame. */
+/**
+ * The advice that the rejected node prints. It cannot be sent in the rejection, which is truncated to fit a WebSocket
+ * close frame.
+ */
 const OLD_COPY_ADVICE =
   "the data directory is an older copy, or its file 'boots' is damaged, and may lack what this node has promised; " +
   "restore the newest one, or remove this member and rejoin ('kontiki join --anew')";
 export interface MemberGuard {
-  /** The reason why a process must not come in, as far as this node knows. */
+  /** Returns the reason to reject a peer process, according to this node's local state; undefined if there is none. */
   refusalOf(name: string, process: Caller): string | undefined;
-  /** Whether a process of another cluster may come in: an agent of the one from which this cluster was restored. */
+  /**
+   * Whether to accept a process of another cluster. Only agents of the cluster from which this one was restored are
+   * accepted.
+   */
   isKin(relative: Relative): boolean;
-  /** Members that belong to another cluster now, which was restored from this one, or this one from it. */
+  /**
+   * Returns the members that now belong to another cluster, because one of the two clusters was restored from the
+   * other.
+   */
   estranged(): string[];
   admitted(name: string, process: Caller): void;
-  /** Whether the certificate of a client with this fingerprint was withdrawn, as far as this node knows. */
+  /** Whether the client certificate with this fingerprint was revoked, according to this node's local state. */
   isWithdrawn(fingerprint: string): boolean;
-  /** Ends this node when another says that it is the copy. */
+  /** Stops this node if a peer reports that its data directory is a copy. */
   watch(wire: Wire): void;
 }
 
@@ -37,13 +46,19 @@ export function createMemberGuard(options: {
   onFatal: (fault: Fault) => void;
 }): MemberGuard {
   const { disk, known, onFatal } = options;
-  /** The newest process of each peer that has come in here; as many as there are members. */
+  /** The newest process of each peer that has connected to this node; one entry per member. */
   const meetings = new Map<string, { boots: number; run: string | undefined }>();
 
-  /** Bounded by the names that certificates of this cluster's authority have. */
+  /**
+   * The members that now belong to another cluster. The set is bounded by the names in certificates signed by this
+   * cluster's CA.
+   */
   const estranged = new Set<string>();
 
-  /** Noted first: the process that it is a copy of may be gone when it is started again. */
+  /**
+   * Marks the data directory as a copy, then stops the node. The mark is needed because the original process may be
+   * gone when the copy is started again.
+   */
   async function endAsCopy(why: string): Promise<void> {
     try {
       await markCopy(disk, why);
@@ -61,7 +76,8 @@ export function createMemberGuard(options: {
     const { removed, leaving } = replica.status();
     if (removed.includes(name) && !leaving.includes(name))
       return `${name} was removed from this cluster; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
-    // A process may have been met and have ended before it could register.
+    // Both the stored record and this node's own observations are checked, because a process may have connected and
+    // exited before it could register.
     const recorded = records.localBoots(name);
     if (recorded.isPast)
       return `${name} was removed from this cluster; its node can rejoin ('kontiki join --anew' keeps its volumes)`;
@@ -84,7 +100,7 @@ export function createMemberGuard(options: {
     isWithdrawn: (fingerprint) => known()?.records.access.isWithdrawn(fingerprint) === true,
     admitted: (name, { boots, incarnation }) => void meetings.set(name, { boots, run: incarnation }),
     watch(wire) {
-      // A removed node may never apply the record of its removal.
+      // The disconnect reason is checked, because a removed node may never apply the log entry that removes it.
       wire.onDisconnect((name, reason) => {
         if (reason.includes(OLDER_COPY))
           onFatal(new Fault('CLUSTER_OLD_COPY', `${name} refuses this node: ${OLD_COPY_ADVICE}`, 'never'));

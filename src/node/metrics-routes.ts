@@ -1,10 +1,11 @@
 /**
- * Prometheus' HTTP API below /prometheus, as Grafana asks it (docs/metrics.md):
- *   /prometheus/api/v1/…                 the whole cluster, for who may read this path (nonResourceURLs)
- *   /prometheus/namespaces/NS/api/v1/…   the series of one namespace, for who may `get` pods.metrics.k8s.io there
- *   …/federate                           the newest samples as text, in place of api/v1/…
- *   …/-/ready, …/-/healthy               whether the history of this node answers
- *   /prometheus/api/v1/write             takes samples, for who may `create` at this path: readers may `post` questions
+ * The Prometheus HTTP API below /prometheus, as Grafana uses it (docs/metrics.md):
+ * - /prometheus/api/v1/…: the whole cluster, for users who may read this path (nonResourceURLs)
+ * - /prometheus/namespaces/NS/api/v1/…: the series of one namespace, for users who may `get` pods.metrics.k8s.io there
+ * - …/federate: the newest samples as text, in place of api/v1/…
+ * - …/-/ready, …/-/healthy: whether this node's metrics history responds
+ * - /prometheus/api/v1/write: accepts samples from users who may `create` at this path; `post` is the verb for readers'
+ *   queries
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -16,17 +17,17 @@ import type { Registry } from '#src/server/registry/registry.ts';
 
 const PATH =
   /^\/prometheus\/(?:namespaces\/([a-z0-9][-a-z0-9]{0,62})\/)?(?:api\/v1\/([\w/.%:-]+)|(federate|-\/(?:ready|healthy)))$/;
-/** A little more than a query may take. */
+/** The response timeout: slightly longer than a query may take. */
 const ANSWER_MS_MAX = 130_000;
 const BODY = { bytesMax: 1024 * 1024, timeoutMs: 10_000 };
 const WRITE = '/prometheus/api/v1/write';
 const WRITTEN = { bytesMax: 16 * 1024 * 1024, timeoutMs: 30_000 };
-/** Of all users together; the telemetry process has a queue of its own. */
+/** The maximum number of concurrent requests, across all users. The telemetry process has its own queue. */
 const ASKED_MAX = 300;
 
 interface Answer {
   status: number;
-  /** Of the body, if it is not JSON. */
+  /** The content type of the body, if it is not JSON. */
   type?: string;
   body: Uint8Array;
 }
@@ -48,7 +49,10 @@ export function createMetricsRoutes({
 }): Route[] {
   let asked = 0;
 
-  /** A right in one namespace does not reach the samples of an earlier namespace of its name. */
+  /**
+   * Returns the limits for a namespace query. Permission in one namespace does not extend to the samples of an earlier
+   * namespace with the same name.
+   */
   async function confinedTo(identity: Identity, namespace: string): Promise<{ namespace: string; sinceMs?: number }> {
     const question = { identity, verb: 'get', resource: POD_METRICS, namespace: undefined, name: undefined };
     return await consulting(registry, () => registry.requireAllowed(question)).then(
@@ -57,7 +61,7 @@ export function createMetricsRoutes({
     );
   }
 
-  /** Counts those who ask at the same time. @throws ApiError when there are too many. */
+  /** Runs `work` under the limit on concurrent requests. @throws ApiError if there are too many. */
   async function seated<T>(work: () => Promise<T>): Promise<T> {
     if (asked >= ASKED_MAX)
       throw new ApiError(429, 'TooManyRequests', 'too many metrics queries at the moment; try again');
@@ -69,10 +73,10 @@ export function createMetricsRoutes({
     }
   }
 
-  /** Takes samples by remote write 1.0. @throws ApiError. */
+  /** Accepts samples via Prometheus remote write 1.0. @throws ApiError. */
   async function written({ request }: Call): Promise<Answer> {
     if (request.method !== 'POST') throw new ApiError(405, 'MethodNotAllowed', 'samples must be sent with POST');
-    // Senders of newer versions fall back to this one after a 415.
+    // Senders of newer protocol versions fall back to 1.0 after a 415.
     if ((request.headers['content-type'] ?? '').includes('io.prometheus.write.v2'))
       throw new ApiError(
         415,
@@ -89,7 +93,7 @@ export function createMetricsRoutes({
     });
   }
 
-  /** @throws ApiError. */
+  /** Serves a query. @throws ApiError. */
   async function read({ request, method, path, query, identity }: Call): Promise<Answer> {
     const [, namespace, asksFor, page] = PATH.exec(path) ?? [];
     const rest = asksFor ?? page;
@@ -121,7 +125,7 @@ export function createMetricsRoutes({
   return [route('/prometheus/*', toRead, read), route(WRITE, toWrite, written)];
 }
 
-/** In the form that clients of Prometheus show. */
+/** Formats an error in the form that Prometheus clients display. */
 function refusal(error: unknown): Reply | undefined {
   if (isApiError(error)) return undefined;
   return {

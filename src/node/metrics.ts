@@ -1,11 +1,14 @@
-/** The metrics of a node at /metrics beside those of its requests: the process, the build and consensus (kontiki_raft_*). */
+/**
+ * The metrics that a node exposes at /metrics in addition to its request metrics: the process, the build and consensus
+ * (kontiki_raft_*).
+ */
 import type { Metrics } from '#src/base/metrics.ts';
 import { storeLimitOf } from '#src/cluster/store-limit.ts';
 import { lossesSurvived, troublesOf } from '#src/cluster/survival.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
 
-/** Facts that only the operating system knows, in the units of Prometheus' client libraries. */
+/** Process statistics from the operating system, in the units of Prometheus' client libraries. */
 export interface ProcessFacts {
   cpuSeconds: number;
   residentBytes: number;
@@ -15,7 +18,7 @@ export interface ProcessFacts {
   startTimeSeconds: number;
   heapUsedBytes: number;
   heapTotalBytes: number;
-  /** The longest the loop was late in about the last minute, seconds. */
+  /** The longest event-loop lag in about the last minute, in seconds. */
   loopLagSeconds?: number;
 }
 
@@ -25,7 +28,7 @@ export function exportNodeMetrics(
     replica: Replica;
     version: VersionInfo;
     processFacts: (() => ProcessFacts) | undefined;
-    /** The time by which this clock is ahead; undefined: no other clock was measured. */
+    /** Returns how far this node's clock is ahead; undefined if no other clock was measured. */
     clockAheadMs: () => number | undefined;
   },
 ): void {
@@ -34,7 +37,7 @@ export function exportNodeMetrics(
   exportConsensusMetrics(metrics, from.replica);
 }
 
-/** The metrics that each component of Kubernetes has about its own program. */
+/** Exports the process and build metrics that every Kubernetes component has. */
 export function exportProgramMetrics(
   metrics: Metrics,
   { version, processFacts }: { version: VersionInfo; processFacts: (() => ProcessFacts) | undefined },
@@ -85,7 +88,7 @@ function exportClockMetrics(metrics: Metrics, aheadMs: () => number | undefined)
   });
 }
 
-/** The metrics count members and never name them, because members come and go. */
+/** Exports the Raft metrics. They count members but never use their names as labels, because membership changes. */
 function exportConsensusMetrics(metrics: Metrics, replica: Replica): void {
   const gauge = (name: string, help: string) => metrics.gauge(`kontiki_raft_${name}`, help);
   const all = {

@@ -1,7 +1,13 @@
-/** Addresses in the network of the machines that one of them at a time answers for (network/proxy.ts). Pure. */
+/**
+ * Floating addresses: addresses in the machines' network that one machine at a time responds to (network/proxy.ts).
+ * Pure.
+ */
 import type { NodeConfig } from './config.ts';
 
-/** Where clients find the API, whichever servers live; undefined: at each server's own address. */
+/**
+ * Returns the shared address at which clients reach the API whichever servers are up; undefined if clients use each
+ * server's own address.
+ */
 export function clientAddressOf(
   { network, api }: Pick<NodeConfig, 'network' | 'api'>,
   settings: { clientAddress?: string },
@@ -10,7 +16,7 @@ export function clientAddressOf(
   return ip === undefined ? undefined : { ip, port: api.port };
 }
 
-/** Addresses in the local network that one machine at a time answers for. */
+/** Returns all floating addresses, which one machine at a time responds to in the local network. */
 export function movingAddresses(
   config: Pick<NodeConfig, 'network' | 'api'>,
   settings: { clientAddress?: string },

@@ -51,24 +51,24 @@ export type { HostFacts, HostUsage, NodeOptions } from './options.ts';
 export type { NodeStatus } from './status.ts';
 
 export interface Node {
-  /** Faults: those of the parts, each with what to do. */
+  /** Starts the node. Faults: those of its components, each with a remedy. */
   start(): Promise<void>;
-  /** Make another node the leader, if this one leads: until there is one no write is possible. */
+  /** Transfers leadership to another node, if this one leads. No write is possible until there is a new leader. */
   handOver(): Promise<void>;
   /** A clean stop: leadership moves first, and containers keep running unless the machine is shutting down. */
   stop(options?: { isGoingDown: boolean }): Promise<void>;
   status(): NodeStatus;
-  /** Whether a kubeconfig of this cluster was withdrawn, or depends on something that is about to expire. */
+  /** Whether a kubeconfig of this cluster was revoked, or depends on a certificate that is about to expire. */
   isOutdated(credentials: Credentials): boolean;
-  /** Records the kubeconfig of this node's data directory, if an earlier release has made it. */
+  /** Registers the kubeconfig in this node's data directory, if an earlier release created it. */
   noteKubeconfig(certificatePem: string): Promise<void>;
-  /** Issue the credentials for a kubeconfig. Faults: those of a read that is confirmed by a quorum. */
+  /** Issues the credentials for a kubeconfig. Faults: those of a quorum-confirmed read. */
   issueAdmin(): Promise<ClusterAccess['admin']>;
-  /** The replica, for checkers; undefined before the start. */
+  /** Returns the replica, for the simulator's checkers; undefined before the node has started. */
   inspect(): Replica | undefined;
-  /** The routes of its API's port and their handler, for checkers; undefined before the start. */
+  /** Returns the API port's routes and handler, for the simulator's checkers; undefined before the node has started. */
   api(): Pick<ApiServer, 'routes' | 'handle'> | undefined;
-  /** The federation of its cluster, for checkers, while this node speaks for the cluster. */
+  /** Returns the cluster's federation while this node represents the cluster in it, for the simulator's checkers. */
   federation(): Federation | undefined;
 }
 
@@ -128,7 +128,10 @@ export function createNode(options: NodeOptions): Node {
     });
   }
 
-  /** Machines without rights on the network cannot answer for another address. */
+  /**
+   * Returns the shared API address, or undefined on a machine without network privileges, which cannot hold an
+   * additional address.
+   */
   function clientsOf({ own }: Parts): string | undefined {
     const address = clientAddressOf(config, own.identity);
     return address && isRouted ? `${address.ip}:${address.port}` : undefined;
@@ -137,13 +140,14 @@ export function createNode(options: NodeOptions): Node {
   const notStarted = () => new Fault('NODE_NOT_STARTED', `node ${config.name} has not started`, 'later');
 
   async function handOver(): Promise<void> {
-    // While this node leads its cluster, it can still let another cluster lead their federation.
+    // Federation leadership is transferred first, because that is only possible while this node still leads its
+    // cluster.
     await parts?.federation.handOver();
     await parts?.replica.handOver();
   }
 
   async function stop({ isGoingDown } = { isGoingDown: false }): Promise<void> {
-    // This node still answers during the handover, so that requests under way here end on the new leader.
+    // This node keeps serving during the handover, so that its requests in progress complete on the new leader.
     await handOver();
     if (parts) await announceStop(step, parts.kubelet, isGoingDown);
     stopping = true;
@@ -172,7 +176,7 @@ export function createNode(options: NodeOptions): Node {
     const { crypto, clock } = ports;
     const { fingerprint, commonName: name, notAfterMs } = crypto.describeCertificate(certificatePem);
     const { access } = parts.records;
-    // Users may keep the kubeconfig of another cluster there.
+    // The file may hold the kubeconfig of another cluster, which is ignored.
     if (!(await crypto.verifyCertificate(certificatePem, parts.own.keys.trust.client, clock.wallMs()))) return;
     const known = access.local().get(fingerprint);
     if (known !== undefined && (known.node !== undefined || known.madeMs !== undefined)) return;
@@ -193,13 +197,13 @@ export function createNode(options: NodeOptions): Node {
   };
 }
 
-/** A part of a node, or a stage of one that starts or ends in several. */
+/** A component of a node, or one stage of a component that starts or stops in several stages. */
 interface Step {
   start?(): Promise<void> | void;
   stop?(): Promise<void> | void;
 }
 
-/** All parts of a node. They start from the top and stop from the bottom. */
+/** Lists all components of a node. They start from top to bottom and stop from bottom to top. */
 function sequenceOf(
   parts: Parts,
   {
@@ -222,7 +226,8 @@ function sequenceOf(
   return [
     { stop: () => step('close the links', () => parts.wire.close()) },
     { stop: () => step('close the audit log', async () => await parts.auditLog?.close()) },
-    // What listens opens late (below), and closes only after the log: clients get answers for as long as there are any.
+    // The listeners open late (below) but close only after the log, so that clients get responses for as long as
+    // possible.
     {
       async stop() {
         apiWorkers.stop();
@@ -237,9 +242,9 @@ function sequenceOf(
     {
       start: () => replica.start(),
       async stop() {
-        // Once the log is closed, the outcome of their writes is unknown.
+        // Requests are drained first, because once the log is closed the outcome of their writes is unknown.
         await step('answer the requests under way', () => apiServer.settle(), SETTLE_API_MS);
-        // This node may have been elected again.
+        // Leadership is transferred once more, in case this node was re-elected since the handover.
         await step('close the log', () => replica.stop({ transfer: true }), CLOSE_LOG_MS);
       },
     },
@@ -278,7 +283,10 @@ function sequenceOf(
   ].filter((one) => one !== undefined);
 }
 
-/** Steps that return no promise follow each other in one turn, so that no event finds only some of them done. */
+/**
+ * Starts the steps in order. Steps that return no promise run in the same event-loop turn, so that no event sees only
+ * some of them done.
+ */
 async function startInOrder(sequence: readonly Step[]): Promise<void> {
   for (const one of sequence) {
     const started = one.start?.();
@@ -293,7 +301,7 @@ async function stopInReverse(sequence: readonly Step[]): Promise<void> {
   }
 }
 
-/** The first steps of a server: its links, its network and its log. */
+/** Runs a server's first startup steps: its links, its network and its log. */
 async function begin({
   guard,
   version,
@@ -315,7 +323,7 @@ async function begin({
   });
   const meter = createPaceMeter(ports);
   const replica = await joinReplication({ options, own, wire, meter, onFatal });
-  // Checked before other nodes learn of the address.
+  // The address is checked before other nodes learn it.
   const member = memberNameOf(own.identity);
   requireReachable({ name: member, address: config.peer.advertise, addresses: replica.members.status().addresses });
   const network = await prepareNetwork(options, own.identity, podNetwork);
@@ -323,7 +331,10 @@ async function begin({
   return { ...given, own, wire, replica, meter, begun, podNetwork, federation, ...network };
 }
 
-/** The API listens, also where Pods reach it. Its certificate names these addresses (certificates.ts). */
+/**
+ * Starts the API's listeners, including the one for Pods. The serving certificate covers these addresses
+ * (certificates.ts).
+ */
 async function startServing(options: {
   config: NodeConfig;
   addresses: NodeAddresses;
@@ -343,7 +354,8 @@ async function startServing(options: {
       // Programs that an earlier release configured with this address still use it.
       ...(isEverywhere ? [] : [{ host: podSide, port }]),
       ...(sharedPort === 0 ? [] : [{ host, port: sharedPort, shared: true }]),
-      // Only this node has its own address, but nodes in the engine's network have one in common.
+      // The port is shared, because nodes in the container engine's network have one address in common; otherwise the
+      // address is this node's alone.
       ...(isEverywhere || isIn([`${podSide}:${port}`, `${host}:${port}`, `${host}:${sharedPort}`], addresses.api)
         ? []
         : [{ host: addresses.api.ip, port: addresses.api.port, shared: true }]),
@@ -357,7 +369,10 @@ async function startServing(options: {
 const isIn = (places: readonly string[], { ip, port }: NodeAddresses['api']): boolean =>
   places.includes(`${ip}:${port}`);
 
-/** This node's member of the Raft group: with the settings of the node, and the addresses that its operator knows. */
+/**
+ * Starts this node's member of the Raft group, with the node's settings and the peer addresses that the operator
+ * configured.
+ */
 async function joinReplication(from: {
   options: NodeOptions;
   own: NodeIdentity;
@@ -395,7 +410,7 @@ async function joinReplication(from: {
   return replica;
 }
 
-/** An address that the operator has set wins until the log has the same. */
+/** Wraps the wire so that a peer address set by the operator takes precedence until the log has the same address. */
 function withKnownAddresses(wire: Wire, known: Readonly<Record<string, string>>): Peers {
   const left = new Map(Object.entries(known));
   return {

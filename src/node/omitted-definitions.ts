@@ -31,12 +31,12 @@ export function followOmittedDefinitions(options: {
     const groups = (await readSettingsObject(client))?.spec?.omitDefinitions ?? [];
     if (groups.length === 0 && omitted.length === 0) return;
     omitted = [...new Set([...omitted, ...groups])];
-    // A group that is in use does not hold up the other one.
+    // Each group is handled separately, so that a group that is still in use does not block the other.
     const outcomes = [];
     for (const group of groups)
       outcomes.push(...(await Promise.allSettled([omitDefinitions(client, { manifests, group }, { term })])));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason as Error;
-    // The end of a deletion causes the next round.
+    // A deletion is still in progress; its completion triggers the next round.
     if (outcomes.some((outcome) => outcome.status === 'fulfilled' && !outcome.value)) return;
     await giveManifests(client, { manifests, isNewCluster: false }, { term });
   }

@@ -12,11 +12,11 @@ const POLICY_VIOLATION = 1008;
 const BEARER = /^bearer +/i;
 
 interface OpenSessions {
-  /** Follows a request until it has been answered. */
+  /** Tracks a request until its response has finished. */
   follow(request: HttpRequest, response: HttpResponse): void;
-  /** The same upgrade, whose connection is followed. */
+  /** Wraps a connection upgrade so that its connection is tracked. */
   followed(upgrade: HttpUpgrade): HttpUpgrade;
-  /** Cuts everything whose session is over. */
+  /** Closes every request whose session has ended. */
   look(): void;
 }
 

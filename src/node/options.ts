@@ -17,61 +17,80 @@ import type { Compression } from '#src/backups/volumes.ts';
 import type { NodeConfig } from './config.ts';
 import type { ProcessFacts } from './metrics.ts';
 
-/** Processor time and memory: of the machine for a node that has it alone, of the program where several share it. */
+/**
+ * Measures CPU time and memory: of the whole machine if the node has it to itself, or of the process if several nodes
+ * share it.
+ */
 export type HostUsage = (options: { isAlone: boolean }) => OwnUsage;
 
 export interface HostFacts {
   cpuMillis: number;
   memoryBytes: number;
-  /** The limit of this process's control group; absent: it has none. */
+  /** The memory limit of this process's cgroup, if it has one. */
   memoryLimitBytes?: number;
-  /** The size of the disk with the node's data; absent: unknown. */
+  /** The size of the disk that holds the node's data, if known. */
   diskBytes?: number;
   pid: number;
-  /** The node runs as the machine's installed unit (founding.ts). */
+  /** Whether the node runs as the machine's installed service (founding.ts). */
   isInstalled?: boolean;
-  /** The full commit from which this program was built; absent: unknown. */
+  /** The full hash of the commit from which this program was built, if known. */
   commit?: string | undefined;
-  /** IPv4 of this machine towards the others; absent: the host of the API is one. */
+  /** The IPv4 address at which other machines reach this one. Absent if the API's host is already such an address. */
   ip?: string;
-  /** The address of the machine towards its own network, whatever the settings say; absent: it has none. */
+  /** The machine's address on the container engine's default bridge (docker0), if it has one. */
   engineIp?: string;
-  /** The machine's towards its own network, whatever the settings say; absent: it has none. */
+  /** The machine's address in its own network, regardless of the settings, if it has one. */
   outsideIp?: string;
-  /** The only free ports that the user's browser reaches, for a node in a container; absent: it reaches all. */
+  /**
+   * For a node in a container: the only free ports that the user's browser can reach. If absent, it can reach all
+   * ports.
+   */
   forwardedPorts?: readonly number[] | undefined;
-  /** Measures the host for metrics.k8s.io; absent: nodes have no numbers. */
+  /** Measures the host's usage for metrics.k8s.io. If absent, the node reports no usage. */
   usage?: HostUsage;
-  /** The free memory and disk space of the machine; absent: no Pod is evicted for a shortage. */
+  /** Returns the machine's free memory and disk space. If absent, no Pod is evicted for resource pressure. */
   room?: () => Promise<HostRoom>;
-  /** Logins for registries, from programs of this machine; absent: none. */
+  /** Registry credentials from programs on this machine, if any. */
   logins?: RegistryLogins;
-  /** Opens a directory of the machine outside of the node's own, for scheduled backups; absent: there is none. */
+  /**
+   * Opens a directory outside the node's data directory, for scheduled backups. Absent if the node has no such access.
+   */
   openDirectory?: (path: string) => Disk;
-  /** For the content of volumes in backups; absent: it is written as it is. */
+  /** The compression for volume data in backups. If absent, the data is written uncompressed. */
   compression?: Compression;
-  /** For the files of `local-path` claims in backups; absent: this node gives and takes none. */
+  /**
+   * Packs and unpacks the files of `local-path` claims for backups. If absent, this node neither backs up nor restores
+   * them.
+   */
   archives?: Archives;
-  /** The disk that a directory is on. `unmounted` is a mount point above it at which nothing is mounted. */
+  /**
+   * Tells which disk a directory is on. `unmounted` is a mount point above the directory at which nothing is mounted.
+   */
   placeOf?: (path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>;
-  /** Examines this machine, and the ways to other members, for `kontiki doctor`; absent: it says nothing of the machine. */
+  /**
+   * Checks this machine and its connectivity to other members, for `kontiki doctor`. If absent, the machine is not
+   * checked.
+   */
   examine?: (neighbours: readonly Neighbour[]) => Promise<Finding[]>;
-  /** Provides the image of the self-test's container; absent: none is run. */
+  /** Provides the image for the self-test container. If absent, no such container is run. */
   selfTestImage?: () => Promise<SelfTestImage>;
-  /** Files of Pods that this node runs whatever the API says; absent: none. */
+  /** Returns the files of static Pods, which this node runs regardless of the API. */
   staticPods?: () => Promise<PodFile[]>;
-  /** The resolvers of the host, from its resolv.conf; absent: none. */
+  /** Returns the host's DNS resolvers, from its resolv.conf. */
   resolvers?: () => { nameservers: string[]; searches: string[] };
-  /** The port of the kubelet's own HTTP server; absent: it has none. */
+  /** The port of the kubelet's own HTTP server. If absent, the kubelet has no server. */
   kubeletPort?: number;
-  /** Ranges that the host routes already. */
+  /** The address ranges that the host already routes. */
   routes?: string[];
-  /** The files of the dashboard; absent: this node has none. */
+  /** The files of the dashboard. If absent, this node serves no dashboard. */
   dashboard?: PageFiles;
   system?: { os: string; architecture: string; kernel: string; image: string; machineId: string; bootId: string };
 }
 
-/** The command takes a host and a port, and exits with 0 if it could connect. Otherwise it prints why not. */
+/**
+ * The image and command of the self-test container. The command takes a host and a port, and exits with 0 if it could
+ * connect; otherwise it prints the reason.
+ */
 export interface SelfTestImage {
   image: string;
   command: string[];
@@ -82,29 +101,29 @@ export interface NodeOptions {
   config: NodeConfig;
   host: HostFacts;
   /**
-   * The objects that every cluster starts with, requested when this node becomes leader. Objects that exist already, as
-   * `isThere` tells by type and name, may be left out.
+   * Returns the objects that every cluster starts with. Called when this node becomes leader. Objects that already
+   * exist, as `isThere` reports by type and name, may be left out.
    */
   manifests: (isThere?: (head: KubeObject) => Promise<boolean>) => Promise<KubeObject[]> | KubeObject[];
-  /** A text that changes with the manifests of a release; absent: ''. */
+  /** A string that changes whenever a release's manifests change; '' by default. */
   manifestsVersion?: string;
-  /** The definitions of the kinds that a cluster gets by being in a federation; absent: none. */
+  /** Returns the CustomResourceDefinitions that a cluster gets when it joins a federation. */
   federationKinds?: () => Promise<KubeObject[]>;
-  /** The texts of `kubectl explain`; field '' is the type itself. */
+  /** Returns the description for `kubectl explain`. The field '' means the type itself. */
   describe?: (typeName: string, field: string) => string | undefined;
-  /** This node cannot continue: its disk failed, or its state is corrupt. */
+  /** Called when this node cannot continue, because its disk failed or its state is corrupt. */
   onFatal: (fault: Fault) => void;
   /** Test-only: planted bugs for the simulator. */
   mutations?: ReadonlySet<ReplicaMutation>;
   walSegmentBytes?: number;
   /** Notes that a branch was taken, for the simulator's coverage. */
   mark?: ((mark: string) => void) | undefined;
-  /** The facts of the process for /metrics. */
+  /** Returns the process statistics for /metrics. */
   processFacts?: (() => ProcessFacts) | undefined;
   /** Settings that differ from the replica's defaults; the simulator takes snapshots early. */
   replica?: Partial<ReplicaSettings>;
-  /** Changes to today's rules of consensus, for experiments (docs/developers/laboratory.md). */
+  /** Overrides of the current Raft rules, for experiments (docs/developers/laboratory.md). */
   rules?: Partial<RaftRules> | undefined;
-  /** Replaced lifecycles, for experiments. They apply to controllers in the node's own thread. */
+  /** Replacement state machines, for experiments. They apply to controllers in the node's own thread. */
   controllers?: Pick<ControllersSetup, 'machines' | 'onRefusal'> | undefined;
 }

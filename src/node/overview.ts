@@ -1,6 +1,7 @@
 /**
- * The cluster as its leader sees it, whichever node is asked: the leader asks every member at that moment, so that one that
- * has just gone is not counted. Without a leader the node that was asked does the same, and what it says is its own view.
+ * The cluster's status as its leader sees it, whichever node receives the request. The leader queries every member at
+ * that moment, so that a member that has just failed is not counted. If there is no leader, the receiving node does the
+ * same and reports its own view.
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -14,33 +15,42 @@ export { leaderlessAt } from './status.ts';
 
 const STATUS_METHOD = 'cluster.status';
 const OVERVIEW_METHOD = 'cluster.overview';
-/** The time limits for answers, far above a round trip. The command line waits a little longer than for both. */
+/**
+ * The timeouts for a member's and the leader's response, far above a round trip. The CLI waits slightly longer than
+ * both.
+ */
 const MEMBER_TIMEOUT_MS = 500;
 const LEADER_TIMEOUT_MS = 900;
-/** Error codes of the wire: the other side does not know the method, or it did not answer at all. */
+/** Wire error codes: the peer does not know the method, or it did not respond at all. */
 const UNKNOWN = 'WIRE_NO_METHOD';
 const SILENCE = ['WIRE_UNREACHABLE', 'WIRE_TIMEOUT', 'WIRE_LOST'];
 
 export interface Overview {
   /** The member whose view this is. */
   by: string;
-  /** The status of each member that answers. */
+  /** The status of each member that responded. */
   nodes: NodeStatus[];
-  /** The reasons why members have no status, by member. */
+  /** Why each remaining member has no status, keyed by member. */
   silent: Record<string, string>;
-  /** Nodes whose older program does not know the question. */
+  /** The nodes that run an older release, which does not support this request. */
   older?: string[];
-  /** The failures that the cluster survives at this moment; null: there is no leader. */
+  /** A description of the failures that the cluster can currently survive; null if there is no leader. */
   survival: string | null;
-  /** The same for the case that one more member is lost, by member; absent from leaders of earlier releases. */
+  /**
+   * What the cluster could still survive after losing each member, keyed by member. Leaders of earlier releases do not
+   * send it.
+   */
   ifLost?: Record<string, string>;
 }
 
-/** Faults: those of the wire. */
+/** Requests a member's status. Faults: those of the wire. */
 export const askStatus = async (wire: Peers, member: string): Promise<NodeStatus> =>
   (await wire.request(member, STATUS_METHOD, null, { timeoutMs: MEMBER_TIMEOUT_MS })) as NodeStatus;
 
-/** The troubles of voters, by the leader's status, the reports of all that answer, and the names of those that do not. */
+/**
+ * Returns what is wrong with each voter, based on the leader's status, the reports of the members that responded, and
+ * the names of those that did not.
+ */
 export function troublesIn(
   leader: ReplicaStatus,
   nodes: readonly Pick<NodeStatus, 'replica' | 'peers'>[],
@@ -50,7 +60,8 @@ export function troublesIn(
     ...silent.map((id) => [id, 'silent'] as const),
     ...nodes.map(({ replica }) => [replica.self, replica] as const),
   ]);
-  // A machine that has gone stays connected for some seconds. Another release may lack the field.
+  // Returns the peers that were heard from recently, because a dead machine appears connected for some seconds. Other
+  // releases may lack `heardAgoMs`.
   const linksOf = (peers: NodeStatus['peers']): Set<string> =>
     new Set(
       peers.filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= LIVE_MS).map(({ name }) => name),
@@ -83,7 +94,7 @@ export function createOverview(options: {
       silent[id] = isSilent ? `${self} does not reach it` : messageOf(error);
       if (isSilent) lost.push(id);
     }
-    // The leader may have lost its office meanwhile.
+    // This node may have lost leadership in the meantime.
     const now = membership.status();
     if (now.role !== 'leader') return { by: self, nodes, silent, older, survival: null };
     const troubles = troublesIn(now, nodes, lost);
@@ -102,7 +113,7 @@ export function createOverview(options: {
     try {
       return (await wire.request(leader, OVERVIEW_METHOD, null, { timeoutMs: LEADER_TIMEOUT_MS })) as Overview;
     } catch {
-      // The leader has just gone, or runs an older program: the view from this node is better than none.
+      // The leader has just failed, or runs an older release, so this node's own view is returned instead.
       return await gather();
     }
   };

@@ -1,7 +1,7 @@
 /**
- * The certificates that a node signs for itself, with the sealed trust roots that each server node has: when one is due, and how the
- * next is made.
- * Read next: certificates.ts (does it while the node runs).
+ * The certificates that a node signs for itself, using the encrypted trust roots that every server has: when a
+ * certificate is due for renewal, and how the next one is issued.
+ * Read next: certificates.ts (renews them while the node runs).
  */
 import type { Ports } from '#src/base/ports/ports.ts';
 import { servingNames } from '#src/cluster/cluster.ts';
@@ -14,19 +14,28 @@ import type { NodeConfig } from './config.ts';
 import type { NodeAddresses } from './network-address.ts';
 
 export const DAY_MS = 86_400_000;
-/** Clocks that differ by less count as the same. */
+/** The tolerated clock skew: clocks that differ by less count as equal. */
 const CLOCKS_APART_MS = 5 * 60_000;
 const EXTENDED_DAYS = 365;
-/** A certificate is renewed when this part of its life is left, and a little earlier, so that nodes do not all do it at once. */
+/**
+ * A certificate is renewed when this fraction of its lifetime is left, or slightly earlier (`JITTER`), so that nodes do
+ * not all renew at once.
+ */
 const LEFT = 1 / 3;
 const JITTER = 1 / 15;
-/** One that ends later than this many lives from now was made by an earlier release, or by a clock that was wrong. */
+/**
+ * A certificate that expires more than this many lifetimes from now was issued by an earlier release, or under a wrong
+ * clock.
+ */
 const LIVES_MAX = 1.5;
 
 export const lifeMsOf = ({ certificates }: Pick<NodeConfig, 'certificates'>): number =>
   certificates === undefined ? NODE_DAYS * DAY_MS : certificates.lifeMinutes * 60_000;
 
-/** When a certificate is to be renewed. The fingerprint makes the jitter, so that a restart changes nothing. */
+/**
+ * Returns the time at which to renew a certificate. The jitter is derived from the fingerprint, so a restart does not
+ * change it.
+ */
 export function renewalOf(
   { notAfterMs, fingerprint }: { notAfterMs: number; fingerprint: string },
   lifeMs: number,
@@ -41,8 +50,8 @@ export interface Own {
 }
 
 /**
- * The trust roots. One that expired while all nodes were off is extended: each node derives the same name and key, so that
- * they can connect, and their leader then replaces it.
+ * Decrypts the trust roots. A root that expired while all nodes were off is extended: every node derives the same name
+ * and key, so they can connect, and their leader then rotates it.
  */
 export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, sealed: string): Promise<Trust> {
   const trust = await openOwnTrust(crypto, keys, sealed);
@@ -52,7 +61,10 @@ export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, 
   return trust;
 }
 
-/** Before this node talks to any other: one that was off for long makes itself a new certificate for its links. */
+/**
+ * Ensures a valid peer certificate before this node contacts any other. A node that was off for a long time issues
+ * itself a new one.
+ */
 export async function requireValidPeer(options: Own): Promise<void> {
   const { ports, config, own } = options;
   const { crypto, clock } = ports;
@@ -84,7 +96,7 @@ export function factsOf({ ports: { crypto }, config, own: { keys } }: Own): Fact
   return { peer: view('peer'), serving: view('serving'), names: [...dnsNames, ...ipAddresses] };
 }
 
-/** Whether another certificate is wanted, as far as its dates say. */
+/** Whether a certificate's dates call for renewing it. */
 export function isDue(
   { notAfterMs, renewMs }: CertificateView,
   { nowMs, lifeMs }: { nowMs: number; lifeMs: number },
@@ -92,7 +104,7 @@ export function isDue(
   return nowMs >= renewMs || notAfterMs - nowMs > LIVES_MAX * lifeMs;
 }
 
-/** The certificates that these roots make for this node in the place of those that are due. */
+/** Issues new certificates from the given roots to replace those that are due. */
 export async function issueDue(
   {
     ports: { crypto, clock },
@@ -110,12 +122,13 @@ export async function issueDue(
   const lifeDays = lifeMs / DAY_MS;
   const isToRenew = (view: CertificateView): boolean => {
     const root = crypto.describeCertificate(trust[view.use].certificatePem);
-    // A clock that is before the root's beginning is wrong.
+    // If the clock is before the start of the root's validity, the clock is wrong.
     if (nowMs < root.notBeforeMs) return false;
     if (view.authority !== root.commonName) return true;
-    // This clock, or that which made the root, is wrong. A certificate that ends earlier may have expired for the others.
+    // Either this clock or the clock that created the root is wrong. A certificate with an earlier expiry could already
+    // be expired for the other nodes.
     if (nowMs < madeMsOf(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
-    // One that ends with its root would end at the same time again.
+    // If the certificate already expires with its root, a new one would expire at the same time, so nothing is gained.
     const gainMs = Math.min(nowMs + lifeMs, root.notAfterMs) - view.notAfterMs;
     return isDue(view, { nowMs, lifeMs }) && Math.abs(gainMs) > lifeMs * JITTER;
   };

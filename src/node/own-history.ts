@@ -1,4 +1,7 @@
-/** Limits logs and spans to what the present namespaces wrote, for a user whose rights are those of single namespaces. */
+/**
+ * Hides logs and spans of earlier namespaces with the same name from a user who has permissions only in individual
+ * namespaces.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
@@ -7,16 +10,16 @@ import type { LogAnswer, LoggedRun } from '#src/telemetry/log-questions.ts';
 import type { FoundSpan } from '#src/telemetry/traces/span.ts';
 
 export interface OwnHistory {
-  /** Nothing older belongs to any of the namespaces. */
+  /** The time before which no data belongs to any of the current namespaces. */
   readonly sinceUs: number;
   lines(answer: LogAnswer): Promise<LogAnswer>;
   has(span: FoundSpan): boolean;
 }
 
-/** For a user with the right in the whole cluster. */
+/** The filter that hides nothing, for a user with cluster-wide permission. */
 export const WHOLE_HISTORY: OwnHistory = { sinceUs: 0, lines: (answer) => Promise.resolve(answer), has: () => true };
 
-/** `client` may read all Pods. */
+/** Creates the filter for the given namespaces. `client` must be allowed to read all Pods. */
 export function ownHistory(
   registry: Pick<Registry, 'lifeOf'>,
   client: Client,
@@ -24,7 +27,7 @@ export function ownHistory(
 ): OwnHistory {
   const lives = new Map(namespaces.map((name) => [name, registry.lifeOf(name)]));
 
-  /** A namespace may be replaced while its logs are followed. */
+  /** A namespace may be deleted and recreated while its logs are being followed. */
   const lifeOf = (namespace: string) => {
     const life = lives.get(namespace);
     return life?.revision === registry.lifeOf(namespace).revision ? life : undefined;
@@ -59,7 +62,8 @@ export function ownHistory(
       return {
         ...answer,
         lines: answer.lines.filter(({ run, atUs }) => isOwn(run, atUs)),
-        // Runs keep their places, by which lines name them. One without its beginning is not shown as a restart.
+        // All runs keep their indexes, because lines refer to them by index. A run without its start time is not shown
+        // as a restart.
         runs: answer.runs.map(({ begunUs, ...run }, at) =>
           begunUs !== undefined && isOwn(at, begunUs) ? { ...run, begunUs } : run,
         ),

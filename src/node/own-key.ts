@@ -1,7 +1,7 @@
 /**
- * How a server obtains the new cluster key after a rotation (cluster/own-key-rotation.ts): it asks another server over the
- * peer links. Agents and removed members are refused. A server that was down during the rotation asks in the same way; until
- * then its old key decrypts all that it needs.
+ * How a server obtains the new cluster key after a rotation (cluster/own-key-rotation.ts): it requests it from another
+ * server over the peer links. Agents and removed members are rejected. A server that was down during the rotation
+ * requests it in the same way; until then its old key decrypts everything that it needs.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -16,7 +16,7 @@ import { CONTEXT as LINKS_CONTEXT } from '#src/federation/links/credentials.ts';
 import { SELF_KEY } from '#src/federation/own-records.ts';
 import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
 
-/** What the cluster's own key seals, beside the trust roots. */
+/** The store records that the cluster key encrypts, besides the trust roots. */
 export const SEALED_PLACES: readonly SealedPlace[] = [
   ...[SEALING_KEY, OLD_KEYS].map((prefix) => ({ prefix, field: 'secret', contextOf: keyContext, guard: SETTINGS })),
   { prefix: SELF_KEY, field: 'sealedAuthority', contextOf: () => LINKS_CONTEXT, guard: SELF_KEY },
@@ -25,7 +25,10 @@ export const SEALED_PLACES: readonly SealedPlace[] = [
 const METHOD = 'cluster.key';
 const TIMEOUT_MS = 3000;
 
-/** Brings the keys up to what the local state says. True: they have changed, and are not written down yet. */
+/**
+ * Updates the node's cluster keys to match the local state. Returns true if they changed and still have to be written
+ * to disk.
+ */
 export type FollowOwnKey = () => Promise<boolean>;
 
 export function followOwnKey(options: {
@@ -37,9 +40,9 @@ export function followOwnKey(options: {
 }): FollowOwnKey {
   const { keys, reader, membership, wire } = options;
   const log = options.log.scope('certificates');
-  /** The record that these keys fit. */
+  /** The cluster key record that the current keys match. */
   let followed: unknown;
-  /** The next key, as it was seen here last. */
+  /** The upcoming cluster key, as last seen by this node. */
   let nextKey = keys.nextClusterKey;
 
   const membersNow = (): string[] => {
@@ -72,7 +75,7 @@ export function followOwnKey(options: {
     return undefined;
   }
 
-  /** False: something is lacking, and is asked for again. */
+  /** Fetches the keys that the record names. Returns false if a key is still missing and must be requested again. */
   async function follow(): Promise<boolean> {
     const view = reader.local();
     const { id, next } = ownKeyRecord(view) ?? {};
@@ -83,7 +86,7 @@ export function followOwnKey(options: {
     }
     place(keys, keysAt(keys, view));
     const { self, role } = membership.status();
-    // The leader makes the next one.
+    // The leader generates the next key itself, so only followers fetch it.
     if (next === undefined || next.id === '' || find(next.id) !== undefined) return true;
     if (role === 'leader' || !next.members.includes(self)) return false;
     const given = await ask(next.id);
@@ -101,7 +104,7 @@ export function followOwnKey(options: {
   };
 }
 
-/** In place: every part of the node has this object. */
+/** Updates `keys` in place, because every component of the node shares this object. */
 function place(keys: OwnKeys, { clusterKey, nextClusterKey, formerClusterKeys }: OwnKeys): void {
   if (clusterKey === keys.clusterKey) return;
   Object.assign(keys, { clusterKey, formerClusterKeys });

@@ -1,11 +1,16 @@
-/** Decides who answers custom.metrics.k8s.io and external.metrics.k8s.io: an APIService of these groups goes before this node. */
+/**
+ * Decides what serves custom.metrics.k8s.io and external.metrics.k8s.io: an APIService for one of these groups takes
+ * precedence over this node's built-in implementation.
+ */
 import type { ComputedApis, ComputedGroup } from '#src/server/apiserver/computed.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { CUSTOM_METRICS, EXTERNAL_METRICS, type MetricApis } from '#src/telemetry/metric-apis.ts';
 
 export interface OwnMetricApis extends ComputedApis {
-  /** The answer to a path with its query; undefined if this node does not serve it. @throws ApiError. */
+  /**
+   * Returns the response for a path with its query; undefined if this node does not serve the path. @throws ApiError.
+   */
   readPath(url: string): Promise<object | undefined>;
 }
 
@@ -13,13 +18,13 @@ const GROUPS: readonly ComputedGroup[] = [
   {
     name: CUSTOM_METRICS,
     versions: ['v1beta2', 'v1beta1'],
-    // namespaces/NAME/metrics/METRIC; those of other objects are below their resources.
+    // The resource for namespaces/NAME/metrics/METRIC; the metrics of other objects are below their own resources.
     resource: { name: 'metrics', kind: 'MetricValueList' },
   },
   {
     name: EXTERNAL_METRICS,
     versions: ['v1beta1'],
-    // The name by which KEDA's adapter stands for all metrics.
+    // The resource name that KEDA's adapter uses to represent all metrics.
     resource: { name: 'externalmetrics', kind: 'ExternalMetricValueList' },
   },
 ];
@@ -30,7 +35,10 @@ export function createOwnMetricApis(options: {
 }): OwnMetricApis {
   const { registry, apis } = options;
 
-  /** An adapter may serve an older version only: then the newer one is not ours either. */
+  /**
+   * Returns the groups that have no APIService. If an adapter serves only an older version of a group, this node does
+   * not serve the newer one either.
+   */
   function groups(): ComputedGroup[] {
     const others = new Set(registry.aggregation.all().map(({ spec }) => spec?.group));
     return GROUPS.filter(({ name }) => !others.has(name));

@@ -1,5 +1,6 @@
 /**
- * The parts of a node, and the identity that each has. Each part is made once, from those above it.
+ * The components of a node, and the identity under which each acts. Each component is created once, from those above
+ * it.
  * Read next: duties.ts (what the leader does), routes.ts (/cluster/v1).
  */
 import { createUnstartedSweep, type UnstartedSweep } from '#src/cluster/unstarted.ts';
@@ -76,15 +77,15 @@ export interface Parts {
   proxy: Proxy;
   dns: Dns;
   health: Health;
-  /** The proxy for Ingresses; absent: this node cannot start one. */
+  /** The ingress proxy; undefined if this node cannot start one. */
   ingress: Ingress | undefined;
-  /** Absent: this node keeps no history. */
+  /** The metrics and log history; undefined if this node keeps none. */
   telemetry: Telemetry | undefined;
   duties: LeaderDuties;
   voters: VoterManager;
   records: Records;
   registration: Registration;
-  /** Present where there are addresses that only one node can hold. */
+  /** The detector of unreachable nodes. It exists only if there are addresses that one node at a time holds. */
   silence: SilenceWatch | undefined;
   clockWatch: ClockWatch;
   diskRoom: DiskRoom;
@@ -356,9 +357,9 @@ function registrationOf({ options, own, wire, replica, records, begun, onFatal }
   });
 }
 
-/** All Pods are read for this. */
+/** How long the result is cached, since computing it reads all Pods. */
 const KEEP_MS = 2 * 60_000;
-/** Named Pods; the others are counted. */
+/** The maximum number of Pods listed by name; the rest are only counted. */
 const NAMED_MAX = 5;
 const AUTHORITY = 'kube-root-ca.crt';
 
@@ -371,8 +372,8 @@ function hasRead({ spec, status }: Pod, startedMs: number): boolean {
 }
 
 /**
- * The Pods that have read the serving authority of the API before another one was published. Programs read it once, when they
- * start, and would not trust an API that only the new one vouches for.
+ * Returns a function that lists the Pods which read the API's serving CA before a new one was published. Programs read
+ * the CA once, at startup, and would not trust a certificate signed only by the new one.
  */
 function createPodsBefore({ client, clock }: { client: Client; clock: Clock }): (ms: number) => Promise<string[]> {
   let known: { atMs: number; startedMs: number; listed: string[] } | undefined;

@@ -1,4 +1,4 @@
-/** The parts of every node, server or agent, that run its Pods and connect them. */
+/** The components that run and connect Pods on every node, whether server or agent. */
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { NodeCache } from '#src/client/cache.ts';
@@ -28,19 +28,19 @@ import { ingressProbe, networkProbe, telemetryProbe } from './health/probes.ts';
 
 const NO_IPV6 = 'Pods here have no IPv6 addresses (setting network.ipv6): that needs root, and a kernel with IPv6';
 
-/** What these parts share. */
+/** The context that the Pod components share. */
 export interface PodGround extends Pick<Links, 'own' | 'wire' | 'podNetwork'> {
   options: NodeOptions;
   cache: NodeCache;
-  /** Reads and writes with the identity of the node. */
+  /** The API client with the node's own identity. */
   nodeClient: Client;
   metrics: Metrics;
-  /** The wire by the names of nodes, not of members. */
+  /** The peer links, addressed by node name instead of member name. */
   peers: Peers;
   addresses: NodeAddresses;
   secondPods: string | undefined;
   isRouted: boolean;
-  /** Further annotations of the Node object; absent: none. */
+  /** Returns additional annotations for the Node object. */
   annotations?: () => Record<string, string>;
 }
 
@@ -72,7 +72,10 @@ export function dnsOf({ options: { ports, config, host }, own: { identity }, cac
 export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; network: PodNetwork }): Kubelet {
   const { options, own, wire, cache, nodeClient, podNetwork, addresses, secondPods } = ground;
   const { ports, config } = options;
-  /** The kubelet asks for the limits first, and in the same round for the annotations. To ask the kernel once is enough. */
+  /**
+   * The kubelet asks for the limits and then, in the same round, for the annotations. This promise is shared so that
+   * the kernel is queried only once.
+   */
   let capabilities: Promise<DataplaneCapabilities> | undefined;
   const { archives } = options.host;
   if (archives !== undefined) offerClaimFiles(wire, { volumes: ports.volumes, archives });
@@ -103,7 +106,7 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
         ...addressAnnotations(addresses.machine, own.identity.role === 'agent' ? undefined : addresses.api),
         ...ground.annotations?.(),
       }),
-      // The engine's own network does not lead to the addresses of Services.
+      // Service addresses are not reachable from the container engine's own network.
       answersNames: () => podNetwork !== 'bridge' && dns.isReachable(),
       nameServer: async () => {
         await dns.looked();
@@ -138,7 +141,7 @@ export function healthOf(
 ): Health {
   const { clock, log, dataplane, prober } = ports;
   const { kubelet, proxy, dns, ingress, telemetry } = parts;
-  // The nodes of a local cluster share an engine and a network, so one container does for all.
+  // The nodes of a local cluster share an engine and a network, so only the first one runs the test container.
   const provideImage = config.hostShare.index === 0 ? host.selfTestImage : undefined;
   const isSimulated = isRouted && dataplane.cross === undefined;
   return createHealth({

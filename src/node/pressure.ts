@@ -1,7 +1,7 @@
 /**
- * Reports when a cluster is under pressure, and names the cause: a store near its quota, repeated elections, and a follower that
- * one client keeps busy. A busy leader is reported by cluster/slow-leader.ts. What concerns the whole cluster is reported by the leader
- * alone. The texts change seldom, since each new one is a write to the Node object.
+ * Reports when a cluster is under pressure, and names the cause: a store near its quota, repeated elections, or a
+ * follower that one client keeps busy. A busy leader is reported by cluster/slow-leader.ts. Only the leader reports
+ * cluster-wide problems. The messages rarely change, because each new one is a write to the Node object.
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -19,12 +19,12 @@ import { type StoreLimit, WARNING_PART } from '#src/server/registry/store-quota.
 import { largestShare, mebibytes, type StoreShare } from '#src/server/registry/store-usage.ts';
 
 const LOOK_MS = 2000;
-/** The store counts as full from here on: the next large object is refused. */
+/** The fraction of its quota at which the store counts as full, since the next large object would be rejected. */
 const FULL_PART = 0.95;
-/** While the size stays within one step, the search for the largest share is repeated only after this. */
+/** How long the largest consumer of the store is cached while the store's size stays within one `STEP_PERCENT`. */
 const SHARE_KEPT_MS = 60_000;
 const STEP_PERCENT = 5;
-/** This many lost leaders within this time are a problem. */
+/** A problem is reported if this many leaders are lost within `ELECTIONS_WINDOW_MS`. */
 export const ELECTIONS_MIN = 5;
 export const ELECTIONS_WINDOW_MS = 10 * 60_000;
 
@@ -66,7 +66,7 @@ export function createPressureWatch(options: {
   membership: Pick<Membership, 'status'>;
   lostLeaders: () => readonly LostLeader[];
   records: Pick<Records, 'forgetStoreNote' | 'resetStoreReserve'>;
-  /** Who causes most requests to this server. */
+  /** Returns the client that sends the most requests to this server. */
   culprit: () => string | undefined;
   clock: Clock;
   log: Log;
@@ -118,9 +118,10 @@ export function createPressureWatch(options: {
     return known.cause;
   }
 
-  /** The quota of a server that was removed must not limit the others. */
+  /** Removes the quota records of removed servers, so that they do not limit the others. */
   async function forgetFormerServers(): Promise<void> {
-    // Members and records are read in one turn: a server that joins in between would look like a former one.
+    // Members and records are read in the same event-loop turn; otherwise a server that joins in between would look
+    // like a removed one.
     const { voters, votersOutgoing, learners } = membership.status();
     const members = [...voters, ...votersOutgoing, ...learners];
     if (members.join() === seenMembers) return;
@@ -152,7 +153,7 @@ const CAUSES: Record<LostLeader['cause'], string> = {
   silent: "it fell silent without load, as over a bad network or on a paused machine; 'kontiki doctor' tests the links",
 };
 
-/** Undefined while elections are rare. */
+/** Describes the cause of frequent elections; undefined while elections are rare. */
 function electionsCause(
   losses: readonly LostLeader[],
   nowMs: number,

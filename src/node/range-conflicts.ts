@@ -1,4 +1,4 @@
-/** Ranges of a cluster that would take addresses from each other, or from the machine's own network. Pure. */
+/** Detects cluster address ranges that overlap each other or the machine's own network. Pure. */
 import { overlaps, parseRange } from '#src/cluster/address-ranges.ts';
 
 export interface ClusterRanges {
@@ -10,8 +10,9 @@ const FREE = 'such as 10.64.0.0/16 and 10.65.0.0/16';
 const REACHED = 'other machines there would not be reached';
 
 /**
- * Conflicts between address ranges, each in a sentence with the settings and the fix. `subnets`: those of this machine, each
- * written with its own address. `wrong` ranges cannot work; `doubtful` ones do as long as no other machine uses the addresses.
+ * Returns the conflicts between address ranges, each as a sentence that names the settings and the fix. `subnets` are
+ * this machine's, each written with the machine's address. `wrong` ranges cannot work; `doubtful` ones work as long as
+ * no other machine uses the addresses.
  */
 export function rangeConflicts(
   { pods, services }: ClusterRanges,

@@ -1,8 +1,8 @@
 /**
- * Builds a data directory from a state, as the last step of `kontiki snapshot restore` and `kontiki recover`. It starts a new
- * cluster with one voter. The cluster id is new, so that nodes of the old one are refused and cannot return with their
- * majority (docs/developers/raft-traps.md A3.27). The revision jumps far ahead, so that no client mistakes new state for old.
- * The trust roots stay, so kubeconfigs and Pods' tokens keep working.
+ * Builds a data directory from a store, as the last step of `kontiki snapshot restore` and `kontiki recover`. The
+ * result is a new cluster with one voter. The cluster id is new, so that nodes of the old cluster are rejected and
+ * cannot return with their majority (docs/developers/raft-traps.md A3.27). The revision jumps far ahead, so that no
+ * client mistakes new state for old. The trust roots are kept, so kubeconfigs and Pods' tokens keep working.
  */
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { beginRebuild, endRebuild, writeIdentity, type Identity, type Keys } from '#src/cluster/identity.ts';
@@ -43,17 +43,23 @@ export interface RebuildOptions {
   /** host:port where peers reach the node. */
   peerAddress: string;
   addresses: { dnsNames: string[]; ipAddresses: string[] };
-  /** Hex; opens the trust roots in the store. */
+  /** The cluster key in hex, which decrypts the trust roots in the store. */
   clusterKey: string;
   /** host:port of the node's API, for a kubeconfig, where that is known. */
   apiAddress?: string;
-  /** The term of the new life; above every earlier one. */
+  /** The first Raft term of the new cluster, higher than any term of the old one. */
   term: number;
-  /** The revision up to which the old cluster certainly had the same history; by default it had none of it. */
+  /**
+   * The revision up to which the history is certainly the same as in the old cluster. By default none of it is assumed
+   * to be.
+   */
   knownRevision?: number;
 }
 
-/** Faults: REBUILD_NO_CLUSTER, SEAL_BROKEN, the disk's. The directory must be empty but for what is replaced. */
+/**
+ * Writes the new data directory, which must be empty except for the files that are replaced. Faults:
+ * REBUILD_NO_CLUSTER, SEAL_BROKEN, and those of the disk.
+ */
 export async function rebuild(options: RebuildOptions): Promise<Identity> {
   const { ports, store, nodeName, peerAddress } = options;
   const cluster = getRecord<ClusterRecord>(store, CLUSTER_KEY);
@@ -66,7 +72,8 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
     );
   const trust = await openTrust(ports.crypto, unhex(options.clusterKey), unhex(sealed.sealed));
   const known = getRecord<NodeRecord>(store, `/kontiki/nodes/${nodeName}`);
-  // Ranges of the others stay: their Node objects name them, and the same names may come back.
+  // The Pod ranges of the other nodes stay reserved: their Node objects name them, and nodes with the same names may
+  // rejoin.
   const record: NodeRecord = {
     incarnation: ports.random.uuid(),
     peerAddress,
@@ -130,14 +137,17 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
   return identity;
 }
 
-/** The next own key, which was to come, stays with the servers of the old life. */
+/** Cancels a pending cluster key rotation, because only the old cluster's servers have the next key. */
 function settledOwnKey(store: Store): Operation[] {
   const { id, madeMs, next } = ownKeyRecord(store) ?? {};
   if (next === undefined) return [];
   return [id === undefined ? { type: 'delete', key: OWN_KEY } : putRecord(OWN_KEY, { id, madeMs })];
 }
 
-/** Agents have promised nothing on which the log rests: they come back by themselves, each with its name and range (agent/servers.ts). */
+/**
+ * Marks the agents as expected to return. The log depends on no promise of theirs, so they rejoin by themselves, each
+ * with its name and range (agent/servers.ts).
+ */
 const awaitedAgents = (store: Store, self: string): Operation[] =>
   [...listNodes(store)]
     .filter(([name, { role, left }]) => role === 'agent' && left !== true && name !== self)
@@ -146,9 +156,9 @@ const awaitedAgents = (store: Store, self: string): Operation[] =>
       return putRecord(`/kontiki/nodes/${name}`, { ...known, isAwaited: true });
     });
 
-/** Restores of which agents may still not know. */
+/** The maximum number of former clusters to remember, for agents that have not yet learned of a restore. */
 const FORMER_MAX = 16;
-/** Records of nodes removed in one go; a cluster has far fewer. */
+/** The maximum number of node records removed at once; a cluster has far fewer. */
 const RECORDS_MAX = 100_000;
 
 function freePodIndex(store: Store): number {
@@ -159,7 +169,7 @@ function freePodIndex(store: Store): number {
   return index;
 }
 
-/** Applies operations without consensus: no other node has this store. Each call needs a session of its own. */
+/** Applies operations without consensus, since no other node has this store. Each call needs its own session. */
 export function applyAlone(store: Store, term: number, operations: Operation[], session = 'rebuild'): void {
   const commands = [
     encodeCommand({ version: 1, type: 'openSession', session }),

@@ -1,8 +1,8 @@
 /**
- * A forced recovery: a quorum is lost for good, and one of the remaining data directories begins a new cluster of one member.
- * The contents of each directory are examined first, and the most complete one is chosen; nothing is changed before
+ * Forced recovery: the quorum is permanently lost, and one of the remaining data directories starts a new cluster with
+ * one member. Every directory is examined first, and the most complete one is chosen; nothing is changed before
  * `beginAnew`.
- * The command around it, with the copy that it makes before, is cli/commands/recover.ts.
+ * The command, which first makes a copy of the directory, is cli/commands/recover.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import { beginRebuild, type Identity, memberNameOf } from '#src/cluster/identity.ts';
@@ -13,23 +13,23 @@ import { removeLog } from '#src/consensus/wal/repair.ts';
 import { endOf, type Leftover, type ReadLog, readLog, salvagedStoreOf, storeOf } from './stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY, rebuild, type RebuildPorts } from './rebuild.ts';
 
-/** A data directory with what it holds. */
+/** A data directory with the log and state read from it. */
 export interface Held<L extends Leftover = Leftover> {
   opened: L;
   store: Store;
   found: ReadLog;
   lastIndex: number;
   lastTerm: number;
-  /** The damage of the snapshot; `store` is what is left of it. */
+  /** The damage found in the snapshot, if any; `store` holds what could be salvaged. */
   damage: SnapshotDamage | undefined;
 }
 
-/** Stands in for an unknown peer address. */
+/** The placeholder for an unknown peer address. */
 const PEER_ADDRESS = '127.0.0.1:7443';
 
 /**
- * Reads the sound part of a damaged log, and what can be read of a damaged snapshot. Faults: those of `readLog`; WAL_CORRUPT when
- * no state can be made of what is left.
+ * Reads a data directory, including the intact part of a damaged log and whatever is readable of a damaged snapshot.
+ * Faults: those of `readLog`; WAL_CORRUPT if no state can be built from what is left.
  */
 export async function look<L extends Leftover>(opened: L): Promise<Held<L>> {
   const found = await readLog(opened);
@@ -46,26 +46,30 @@ export async function look<L extends Leftover>(opened: L): Promise<Held<L>> {
   }
 }
 
-/** Returns true if no acknowledged entry is missing, and the state is that of the other replicas. */
+/** Whether no acknowledged entry is missing and the state has not diverged from that of the other replicas. */
 export const isWhole = ({ found, damage }: Pick<Held, 'found' | 'damage'>): boolean =>
   found.repairTo === undefined && found.diverged === undefined && damage === undefined;
 
 /**
- * The most complete directory, judged as in an election: the newest term, then the longest log. The sound part of a damaged log is
- * a log as well and is compared like any other; an old copy of a disk is whole, but lacks everything written since.
+ * Returns the most complete directory, compared as in a Raft election: the newest term, then the longest log. The
+ * intact part of a damaged log is a valid log and is compared like any other, because an old copy of a disk is
+ * undamaged but lacks everything written since.
  */
 export function mostComplete<L extends Leftover>(held: readonly Held<L>[]): Held<L> | undefined {
   const whole = (one: Held): number => (isWhole(one) ? 1 : 0);
   return held.toSorted((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex || whole(b) - whole(a))[0];
 }
 
-/** The longest log is not the soundest one, or damage hides how much there was: a person has to say which one it is. */
+/**
+ * Whether the operator has to choose the directory: the longest log is not intact, or damage in another log hides how
+ * long it was.
+ */
 export function isDisputed(best: Held, held: readonly Held[]): boolean {
   const others = held.filter((one) => one !== best);
   return (others.length > 0 && !isWhole(best)) || others.some(({ found }) => (found.repairTo ?? 0) > best.lastIndex);
 }
 
-/** `best` becomes the only voter of a new cluster with all that it holds. Faults: those of `rebuild`. */
+/** Makes `best` the only voter of a new cluster, with all its data. Faults: those of `rebuild`. */
 export async function beginAnew(
   best: Held,
   held: readonly Held[],
@@ -85,7 +89,7 @@ export async function beginAnew(
     clusterKey: keysAt(keys, best.store).clusterKey,
     // Later entries may not have been committed, and other nodes may have given clients different results.
     knownRevision: isWhole(best) ? best.store.compactedRevision : 0,
-    // A term above all that these directories know; the new cluster id keeps out other nodes.
+    // The new term is higher than any in these directories; the new cluster id keeps other nodes out.
     term: Math.max(...held.flatMap(({ found, lastTerm }) => [found.hardState.currentTerm, lastTerm])) + 1,
   });
 }

@@ -18,9 +18,12 @@ const MOVED: ProblemKind = {
 };
 
 const RETRY_MS = 500;
-/** Turns without a leader after which this node dials all peers itself. */
+/** The number of rounds without a leader after which this node dials all peers itself. */
 const LONELY_TURNS = 6;
-/** Turns after which an operator has to help: more than a start of all machines takes. */
+/**
+ * The number of rounds after which the node asks for an operator's help. This is longer than it takes all machines to
+ * start.
+ */
 const LOST_TURNS = 20;
 const ADDRESS_TIMEOUT_MS = 5000;
 
@@ -36,7 +39,7 @@ interface RegistrationOptions {
   clock: Clock;
   log: Log;
   name: string;
-  /** The name of this node among the members. */
+  /** This node's Raft member name. */
   member: string;
   start: {
     incarnation: string;
@@ -47,7 +50,7 @@ interface RegistrationOptions {
     runs: string[];
     run: string;
   };
-  /** How large a state this server can hold. */
+  /** The maximum size of the store on this server. */
   storeQuotaBytes?: number;
   onFatal: (fault: Fault) => void;
 }
@@ -59,7 +62,10 @@ export function createRegistration(options: RegistrationOptions): Registration {
   let registered = false;
   let lonelyTurns = 0;
 
-  /** The leader may have moved, too: then neither node finds the other, but a third may have a link to both. */
+  /**
+   * Sends the new address through any connected member. If the leader has moved too, neither node finds the other, but
+   * a third may have a link to both.
+   */
   async function askAnyMember(): Promise<void> {
     for (const peer of wire.states()) {
       if (!peer.connected || stopped) continue;
@@ -86,7 +92,8 @@ export function createRegistration(options: RegistrationOptions): Registration {
     const isMember = voters.includes(member) || learners.includes(member);
     const moved = isMember && known !== undefined && known !== options.start.peerAddress;
     lonelyTurns = leader === undefined ? lonelyTurns + 1 : 0;
-    // Until the log has the new address, the others look for this node at its old one, or do not look for it at all.
+    // Until the log has the new address, the other nodes dial this node's old address or do not dial it at all, so it
+    // dials them.
     wire.reachOut(moved || lonelyTurns >= LONELY_TURNS);
     if (leader === undefined && moved) await askAnyMember();
     if (moved && lonelyTurns === LOST_TURNS && !wire.states().some(({ connected }) => connected)) {
@@ -135,7 +142,10 @@ export function createRegistration(options: RegistrationOptions): Registration {
   };
 }
 
-/** No other node was found. If all machines have moved, only the administrator knows their addresses. */
+/**
+ * Returns the message for a node that has moved and finds no other node. If all machines have moved, only the
+ * administrator knows their addresses.
+ */
 function lostMessage(wire: Wire, before: string, now: string): string {
   const places = wire.states().map((peer) => `${peer.name}=${peer.address}`);
   return (

@@ -20,27 +20,27 @@ import type { Store } from '#src/consensus/store/store.ts';
 import { applyAlone } from './rebuild.ts';
 import { type Open, openerOf } from '#src/backups/sealed-values.ts';
 
-/** More objects than any cluster has. */
+/** A list limit that is higher than the number of objects in any cluster. */
 const OBJECTS_MAX = 10_000_000;
 const PROBLEMS_MAX = 20;
 
 export interface StoredState {
   /** The number of objects of built-in kinds that were decoded. */
   objects: number;
-  /** What is wrong with them, as KEY: WHY. */
+  /** The problems found in those objects, each as KEY: WHY. */
   problems: string[];
-  /** The Pods that were ready, by the workload that they belong to: KIND NAMESPACE/NAME. */
+  /** The number of ready Pods of each workload, keyed by KIND NAMESPACE/NAME. */
   ready: Map<string, number>;
   nodes: { name: string; cpuMillis: number; memoryBytes: number }[];
-  /** Containers that end before the others of their Pod start, as `NAME IMAGE`. */
+  /** The containers that exit before the other containers of their Pod start, each as `NAME IMAGE`. */
   ending: Set<string>;
-  /** Webhooks that are not asked in a rehearsal. */
+  /** The webhooks, which are not called in a rehearsal. */
   webhooks: string[];
 }
 
 const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'];
 
-/** `crypto` and the key are those of the real cluster. */
+/** Reads and summarizes the stored objects. `crypto` and `clusterKey` are those of the real cluster. */
 export function readState(store: Store, crypto: Crypto, clusterKey: string): StoredState {
   const open = openerOf(store, crypto, clusterKey);
   const state: StoredState = {
@@ -55,7 +55,7 @@ export function readState(store: Store, crypto: Crypto, clusterKey: string): Sto
   const pods: Pod[] = [];
   const seen = new Set<string>();
   for (const kind of KINDS) {
-    // Several versions of a kind may share a place.
+    // Several versions of a kind may share one key range.
     const range = objectRange(kind, undefined);
     if (seen.has(range.from)) continue;
     seen.add(range.from);
@@ -98,7 +98,10 @@ function* objectsIn(
 export const isServing = ({ metadata, status }: Pod): boolean =>
   metadata?.deletionTimestamp === undefined && isConditionTrue(status?.conditions, 'Ready');
 
-/** The workload that makes the Pod: the Deployment behind a ReplicaSet, or the Pod itself. */
+/**
+ * Returns the workload that owns a Pod: the Deployment in the case of a ReplicaSet, or the Pod itself if it has no
+ * owner.
+ */
 export function workloadOf(pod: KubeObject, find: (uid: string) => KubeObject | undefined): string {
   const { namespace = '' } = pod.metadata ?? {};
   const owner = controllerOf(pod);
@@ -117,13 +120,16 @@ function machineIn({ metadata, status }: Node): StoredState['nodes'][number] {
   };
 }
 
-/** Faults: REHEARSAL_KEY when the trust roots of the backup do not open with its key. */
+/**
+ * Replaces the backup's trust roots with simulated ones. Faults: REHEARSAL_KEY if they cannot be decrypted with the
+ * backup's key.
+ */
 export async function replaceTrust(options: {
   store: Store;
   clusterKey: string;
-  /** Opens what the real cluster has sealed. */
+  /** The crypto that decrypts the real cluster's data. */
   real: Crypto;
-  /** What the nodes of the rehearsal use. */
+  /** The crypto that the rehearsal's nodes use. */
   simulated: Crypto;
   term: number;
 }): Promise<void> {

@@ -1,24 +1,30 @@
-/** The resolvers for names outside of the cluster: those of the node's settings, and without any those of the host's resolv.conf. */
+/**
+ * The DNS resolvers for names outside the cluster: those in the node's settings, or else those in the host's
+ * resolv.conf.
+ */
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { DatagramTarget } from '#src/base/ports/datagrams.ts';
 import type { DnsSurroundings } from '#src/network/dns/respond.ts';
 
 export interface DnsSettings {
-  /** Resolvers for names outside of the cluster, as ADDRESS or ADDRESS:PORT; absent: those of the host. */
+  /** Resolvers for names outside the cluster, as ADDRESS or ADDRESS:PORT. By default the host's resolvers are used. */
   upstream?: string[];
-  /** The same for domains of their own. */
+  /** Resolvers for specific domains, keyed by domain. */
   stubDomains: Record<string, string[]>;
 }
 
 const PORT = 53;
-/** A machine that moves to another network has other resolvers. */
+/** How often the host's resolvers are read again, since they change when a machine moves to another network. */
 const LOOK_AGAIN_MS = 5000;
 
-/** A router that announces itself is known by its device, too: `fe80::1%eth0`. */
+/** Whether the text is an IPv6 resolver address. A link-local address may include its interface: `fe80::1%eth0`. */
 const isServer6 = (text: string): boolean => isIpv6(text.replace(/^(fe[89ab][\da-f]:.*)%[\w.-]{1,15}$/i, '$1'));
 
-/** `10.0.0.2`, `10.0.0.2:5353`, `fd00::2`, `[fd00::2]:5353`; undefined for anything else. */
+/**
+ * Parses a resolver address: `10.0.0.2`, `10.0.0.2:5353`, `fd00::2` or `[fd00::2]:5353`. Returns undefined for anything
+ * else.
+ */
 export function serverAt(text: string): DatagramTarget | undefined {
   if (isIpv4(text) || isServer6(text)) return { host: text, port: PORT };
   const [, six, four, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];

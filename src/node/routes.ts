@@ -1,6 +1,7 @@
 /**
- * /cluster/v1: what nodes and the command line ask of a node beside the Kubernetes API. `clusterRoutes` is the table.
- * Read next: cluster-route.ts (how a route is made), certificate-routes.ts, backups.ts, why.ts, federation.ts.
+ * /cluster/v1: the requests that nodes and the CLI make to a node besides the Kubernetes API. `clusterRoutes` is the
+ * route table.
+ * Read next: cluster-route.ts (how a route is defined), certificate-routes.ts, backups.ts, why.ts, federation.ts.
  */
 import { issueClientFor, joinTokenOf, servingAuthorityOf, createJoinToken, admitNode } from '#src/cluster/cluster.ts';
 import type { Keys } from '#src/cluster/identity.ts';
@@ -62,7 +63,7 @@ interface RouteOptions {
   clusterId: string;
   clientAddress: string | undefined;
   store: () => Store;
-  /** Resolves when the local state holds all that was acknowledged before. */
+  /** Resolves when the local state includes all previously acknowledged writes. */
   confirm: () => Promise<unknown>;
 }
 
@@ -72,16 +73,16 @@ export function clusterRoutes(options: RouteOptions): Route[] {
   const members = createMemberChanges(options);
   const reach = createReach(options);
   return [
-    // The hash of the authority is in the join token.
+    // This route needs no authentication; the joining node verifies the CA against the hash in its join token.
     clusterRoute('GET ca', 'open', (call) => answerAuthority(call, options)),
-    // These two check the secret of a join token.
+    // The next two routes check the secret of a join token themselves.
     clusterRoute('POST join', 'open', async ({ request }) => await members.join(await jsonOf(request))),
     clusterRoute('POST reach', 'open', async ({ request }) => await reach(await jsonOf(request))),
     clusterRoute('GET why', 'signed-in', options.why),
-    // This node, and the cluster as its leader sees it.
+    // The status of this node, and that of the cluster as its leader sees it.
     clusterRoute('GET status', 'administrator', () => options.status()),
     clusterRoute('GET overview', 'administrator', () => options.overview()),
-    // Promote, demote, remove, transfer, command-version.
+    // Membership actions: promote, demote, remove, transfer, command-version.
     clusterRoute('POST members', 'administrator', async ({ request }) => {
       const body = await jsonOf(request);
       const { action, name } = parseMemberRequest(body);
@@ -100,28 +101,28 @@ export function clusterRoutes(options: RouteOptions): Route[] {
       query.has('own') ? examination.own() : examination.all(),
     ),
     clusterRoute('GET actors', 'administrator', async () => ({ actors: await options.actors() })),
-    // For clients of the peer links.
+    // Issues a certificate for clients that use the peer links.
     clusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
       issueClientFor({ crypto, keys, records, nowMs: clock.wallMs() }, identity.user, request.client?.fingerprint),
     ),
-    // The operator takes the cluster down.
+    // Called when the operator takes the cluster down.
     clusterRoute('POST remove-containers', 'administrator', () => options.removeContainers()),
     ...tokenRoutes(options),
     ...createSecretsRoutes({ ...options, clusterKey: () => keysAt(keys, options.store()).clusterKey }),
     ...createCertificateRoutes(options),
     ...options.backupRoutes,
     ...options.imageRoutes,
-    // The command line recognizes a node of an earlier release by these words.
+    // The CLI recognizes a node of an earlier release by the wording of this error.
     clusterRoute('* *', 'administrator', ({ method, path }) => {
       throw new ApiError(404, 'NotFound', `there is no ${method} ${path.slice('/cluster/v1/'.length)} here`);
     }),
   ];
 }
 
-/** The serving authority; `?sha256=HASH`: that of one token, while the cluster has several. */
+/** Responds with the serving CA. While the cluster has several, `?sha256=HASH` selects the one that a token names. */
 function answerAuthority({ query, response }: Call, { ports, keys }: RouteOptions): void {
   const authority = servingAuthorityOf(ports.crypto, keys, query.get('sha256') ?? '');
-  // The date shows a joiner that its clock is wrong.
+  // The Date header lets a joining node detect that its clock is wrong.
   const date = new Date(ports.clock.wallMs()).toUTCString();
   response.head(200, { 'content-type': 'application/x-pem-file', date });
   response.end(new TextEncoder().encode(authority));
@@ -164,9 +165,10 @@ function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: Keys; recor
 const DIAL_MS = 2000;
 
 /**
- * POST /cluster/v1/reach: a machine that is about to join learns whether this node reaches it. Of two members the one whose name
- * comes first dials the other, so a port that is closed would be noticed only after the join. It takes a join token, with which the
- * caller could have any address dialed anyway. With `role` and no address it only checks the token.
+ * POST /cluster/v1/reach: lets a machine that is about to join check whether this node can reach it. Of two members,
+ * the one whose name sorts first dials the other, so a closed port would otherwise be noticed only after the join. The
+ * route requires a join token, with which the caller could have any address dialed anyway. With `role` and no address
+ * it only checks the token.
  */
 function createReach(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'prober'>;
@@ -200,26 +202,26 @@ const LEADER_ATTEMPTS_MAX = 20;
 const LEADER_PAUSE_MS = 100;
 
 interface MemberChanges {
-  /** Admits a node. `body` is its request; the answer is for the node. */
+  /** Admits a node. `body` is the node's join request, and the result is the response to it. */
   join(body: unknown): Promise<unknown>;
-  /** Promotes, demotes, removes and the like. Returns what was done, in a sentence. */
+  /** Promotes, demotes or removes a member, or makes a similar change. Returns a sentence that says what was done. */
   change(body: unknown): Promise<unknown>;
 }
 
-/** Changes of the membership, which only the leader makes. Any node may be asked: it passes the request on. */
+/** Handles membership changes, which only the leader makes. Any other node forwards the request to it. */
 function createMemberChanges(options: {
   ports: Pick<Ports, 'clock' | 'crypto'>;
   keys: Keys;
   records: Records;
   membership: Membership;
   wire: Wire;
-  /** For nodes that join: where clients find the API, whichever servers live. */
+  /** The shared API address that joining nodes are told, which works whichever servers are up. */
   clientAddress: string | undefined;
 }): MemberChanges {
   const { ports, keys, records, membership, wire, clientAddress } = options;
   const { clock, crypto } = ports;
 
-  /** Does the work here if this node leads, or asks the leader for it. */
+  /** Does the work here if this node is the leader, and otherwise forwards the request to the leader. */
   async function byLeader(method: string, body: unknown, work: (body: unknown) => Promise<unknown>): Promise<unknown> {
     const { leader, self } = membership.status();
     if (leader === undefined) {
@@ -235,7 +237,8 @@ function createMemberChanges(options: {
     operate({ membership, records, clock, isHeard: (agent) => heardNow(wire).has(agent) }, parseMemberRequest(body));
 
   /**
-   * A member reports where it is reached, and its certificate names it. A node that does not lead passes the report on, once.
+   * Handles a member's report of its address; the member is identified by its certificate. A follower forwards the
+   * report once.
    */
   async function takeAddress(from: string, payload: unknown): Promise<null> {
     const isPassedOn = typeof payload !== 'string';
@@ -266,7 +269,7 @@ function createMemberChanges(options: {
         try {
           return await byLeader(MEMBERS_METHOD, body, change);
         } catch (error) {
-          // A leader that is to be removed hands over first.
+          // The request is retried, because a leader that is to be removed first transfers its leadership.
           if (!isFault(error, 'REPLICA_NOT_LEADER') || attempt >= LEADER_ATTEMPTS_MAX) throw error;
         }
         await pause(clock, LEADER_PAUSE_MS);

@@ -1,8 +1,8 @@
 /**
- * /cluster/v1/secrets, for administrators: how stored Secrets are encrypted, and orders about it.
- *   GET  secrets       a SealingReport
- *   POST secrets       a SealingOrder; a resource is named as for kubectl
- *   GET  secrets/key   the key that opens backups
+ * /cluster/v1/secrets, for administrators: the encryption status of stored Secrets, and commands to change it.
+ * - GET secrets: a `SealingReport`
+ * - POST secrets: a `SealingOrder`; a resource is named as for kubectl
+ * - GET secrets/key: the key that decrypts backups
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
@@ -17,7 +17,7 @@ export function createSecretsRoutes(options: {
   sealing: Pick<Sealing, 'orders'>;
   kinds: Registry['kinds'];
   clusterId: string;
-  /** The key that opens a backup of now, in hex. */
+  /** Returns the key that decrypts a backup taken now, in hex. */
   clusterKey: () => string;
 }): Route[] {
   const { sealing, kinds, clusterId, clusterKey } = options;
@@ -30,7 +30,7 @@ export function createSecretsRoutes(options: {
   ];
 }
 
-/** Faults: CLUSTER_REQUEST. */
+/** Parses an encryption command. Faults: CLUSTER_REQUEST. */
 function orderOf(body: unknown, kinds: Registry['kinds']): SealingOrder {
   const { action, name = '' } = (body ?? {}) as { action?: unknown; name?: unknown };
   if (typeof action !== 'string' || !ACTIONS.includes(action) || typeof name !== 'string')

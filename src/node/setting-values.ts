@@ -1,4 +1,4 @@
-/** Checks of single values of the settings. Each error names the field, the value and what is right. */
+/** Validators for individual setting values. Each error names the field, the value and what is expected. */
 import { isRecord } from '#src/base/is-record.ts';
 import { Fault } from '#src/base/fault.ts';
 
@@ -27,7 +27,10 @@ export function integer(value: unknown, field: string, min: number, max: number)
   return value;
 }
 
-/** `files`: settings that name a file, which has been read by now. */
+/**
+ * Rejects keys that are not in `names`. `files` are settings that name a file, which has already been read; they are
+ * listed in the error too.
+ */
 export function known(value: Record<string, unknown>, field: string, names: string[], files: string[] = []): void {
   for (const name of Object.keys(value)) {
     if (names.includes(name)) continue;

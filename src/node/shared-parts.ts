@@ -1,4 +1,7 @@
-/** The things that all parts of a node share: the API's registry, clients, the cache, metrics. Read next: parts.ts. */
+/**
+ * The context that all components of a node share: the API's registry, clients, the cache and metrics.
+ * Read next: parts.ts.
+ */
 import { checkedReport, type MeasureNode, type UsageReport } from '#src/api/usage.ts';
 import { checkBackupSettings } from '#src/backups/settings.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -47,7 +50,7 @@ import type { NodeOptions } from './options.ts';
 import { followOwnKey } from './own-key.ts';
 import type { NodeStatus } from './status.ts';
 
-/** The things that exist before the parts of a node are made. */
+/** The context that exists before a node's components are created. */
 export interface Beginning extends PreparedNetwork {
   options: NodeOptions;
   own: NodeIdentity;
@@ -62,10 +65,13 @@ export interface Beginning extends PreparedNetwork {
   onFatal: (fault: Fault) => void;
 }
 
-/** What a registry needs from its server besides the store, to answer for other nodes and other API servers. */
+/**
+ * What a registry needs from its server besides the store, to serve requests that involve other nodes and aggregated
+ * API servers.
+ */
 export type RegistryLinks = Required<Pick<RegistryPorts, 'measureNode' | 'frontProxy'>>;
 
-/** The things that all parts share. */
+/** The context that all components of a server share. */
 export interface Ground extends Beginning {
   records: Records;
   registry: Registry;
@@ -76,10 +82,10 @@ export interface Ground extends Beginning {
   nodeClient: Client;
   cache: Cache;
   metrics: Metrics;
-  /** The wire by the names of nodes, not of members. */
+  /** The peer links, addressed by node name instead of member name. */
   peers: Peers;
   certificates: NodeCertificates;
-  /** For the servers of this node: it refuses withdrawn certificates. */
+  /** The guard that makes this node's HTTP servers reject revoked certificates. */
   access: AccessGuard;
 }
 
@@ -133,7 +139,8 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
   const registry = registryOf({ ports, config, identity, keys, records, sealing, links: registryLinks });
   const clientOf = (user: string, ...groups: string[]): Client =>
     registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
-  // The limits of nodes would protect nothing inside a server, which holds the whole state.
+  // The node client is in system:masters, because node restrictions would protect nothing inside a server, which holds
+  // the complete state.
   const nodeClient = clientOf(`system:node:${config.name}`, 'system:nodes', 'system:masters');
   const cache = createCache({ client: clientOf('system:apiserver', 'system:masters'), clock, random, log });
   const made = {
@@ -150,7 +157,7 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
   return { ...beginning, ...made, certificates, access };
 }
 
-/** The registry of a server, and of the processes that serve its API beside it. */
+/** Creates the registry of a server, or of one of its helper processes. */
 export function registryOf({
   ports,
   config,
@@ -166,7 +173,7 @@ export function registryOf({
   keys: Keys;
   records: Pick<Records, 'sealedTrust' | 'access'>;
   sealing: Pick<Sealing, 'proposer' | 'reader'>;
-  /** Undefined only in a process that passes the requests which need them on to its server. */
+  /** The server's links. Undefined only in a process that forwards the requests which need them to its server. */
   links: RegistryLinks | undefined;
 }): Registry {
   const { clock, random, log, crypto, http, webKeys } = ports;
@@ -200,7 +207,10 @@ export function registryOf({
 
 const readYaml = (text: string): unknown => parseYaml(new TextEncoder().encode(text)).value ?? {};
 
-/** What is judged when it is written. Those who use the settings judge them again: an earlier release may have stored them. */
+/**
+ * The validators that run when cluster settings are written. Readers validate the settings again, because an earlier
+ * release may have stored them.
+ */
 export const SETTINGS_CHECKS: SettingsChecks = {
   telemetry: { 'telemetry.yaml': (text) => checkSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
@@ -211,10 +221,10 @@ export const SETTINGS_CHECKS: SettingsChecks = {
   [SECTIONS.helmRepositories.name]: (data) => repositoriesIn(data),
 };
 
-/** The name on the links of the agent that runs this node; undefined: a server does. */
+/** Returns the peer name of the agent that runs the given node; undefined if the node is a server. */
 export const agentOf = (records: Records, node: string): string | undefined => records.localAgent(node)?.member;
 
-/** The wire for parts that know nodes by name, and not members of the group. */
+/** Wraps the wire for components that address peers by node name instead of Raft member name. */
 function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
   return {
     ...wire,
@@ -224,8 +234,8 @@ function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
 }
 
 /**
- * Names and addresses in the certificates of servers beside their own: where clients find whichever server lives, the setting `api.names`, and agents, which
- * pass connections on unread.
+ * Returns the extra names and addresses for a server's certificate: the shared API address, the setting `api.names`,
+ * and the addresses of agents, which forward connections without decrypting them.
  */
 function otherNames(config: NodeConfig, identity: Identity, store: StoreView): string[] {
   const address = clientAddressOf(config, identity);
@@ -235,14 +245,14 @@ function otherNames(config: NodeConfig, identity: Identity, store: StoreView): s
   return [...(address === undefined ? [] : [address.ip]), ...(config.api.names ?? []), ...agents];
 }
 
-/** An answer, or the lack of one, is given again for this time. */
+/** How long a node's response, or its failure to respond, is cached. */
 const REMEMBERED_MS = 2_000;
-/** A node takes a second for its first answer, and its engine may be slow. */
+/** The response timeout. A node needs a second for its first response, and its container engine may be slow. */
 const ANSWER_TIMEOUT_MS = 5_000;
 
 /**
- * The resource use that each node reports, asked over the peer links and remembered for a moment, since many clients may ask at
- * once.
+ * Returns a function that fetches a node's resource usage over the peer links. Results are cached briefly, since many
+ * clients may ask at once.
  */
 function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; log: Log }): MeasureNode {
   const asked = new BoundedCache<string, { untilMs: number; answer: Promise<UsageReport | undefined> }>({

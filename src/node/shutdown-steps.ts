@@ -9,22 +9,24 @@ import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { SHUTDOWN_MS_MAX } from '#src/kubelet/shutdown.ts';
 
 /**
- * The time of a step that names no other. All steps of a node together stay below the time after which its process ends without
- * them (`STOP_DEADLINE_MS` in src/host/running.ts).
+ * The default timeout of a step. All steps of a node together stay below the deadline after which its process exits
+ * regardless (`STOP_DEADLINE_MS` in src/host/running.ts).
  */
 const STEP_MS = 1500;
-/** Requests that wait for a leader do not hold up the end for longer. */
+/** The longest time that requests waiting for a leader may delay the shutdown. */
 export const SETTLE_API_MS = 500;
-/** The log hands leadership over before, and waits for the disk. */
+/** The timeout for closing the Raft log, which first transfers leadership and waits for the disk. */
 export const CLOSE_LOG_MS = 5000;
-/** The API lets requests end that are under way. */
+/** The timeout for closing the API, which lets requests in progress finish. */
 export const CLOSE_API_MS = 2500;
-/** Applies when the machine shuts down; terminating the Pods has its own, shorter timeouts. */
+/**
+ * The timeout for terminating Pods when the machine shuts down. The individual Pods have their own, shorter timeouts.
+ */
 export const END_PODS_MS = SHUTDOWN_MS_MAX + 1000;
-/** One write, on a busy machine. */
+/** The timeout for extending the Lease: enough for one write on a busy machine. */
 const EXTEND_LEASE_MS = 2500;
 
-/** Does one step. A step that fails or takes too long never keeps the others from being done. */
+/** Runs one shutdown step. A step that fails or times out never prevents the others from running. */
 export type EndStep = (what: string, end: () => Promise<void>, withinMs?: number) => Promise<void>;
 
 export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
@@ -41,7 +43,10 @@ export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
   };
 }
 
-/** The first step of servers and agents, while the API still takes their writes: the cluster learns what becomes of the node's Pods. */
+/**
+ * The first shutdown step of servers and agents, run while the API still accepts their writes: it tells the cluster
+ * what will happen to the node's Pods.
+ */
 export async function announceStop(step: EndStep, kubelet: Kubelet, isGoingDown: boolean): Promise<void> {
   if (isGoingDown) await step('hand the Pods and volumes over', () => kubelet.endPods(), END_PODS_MS);
   else await step('extend the Lease', () => kubelet.extendLease(), EXTEND_LEASE_MS);

@@ -19,42 +19,45 @@ import type { Health, HealthReport, MemberState } from './health/health.ts';
 const READY_LAG_MAX_ENTRIES = 1000;
 const IMPAIRED = 'its log was damaged; it does not lead until the leader has refilled it';
 
-/** Nodes of earlier releases report no problems and no self-tests. */
+/** A node's status. Nodes of earlier releases report no problems and no self-tests. */
 export interface NodeStatus extends Partial<HealthReport> {
   name: string;
   pid: number;
   version: string;
   clusterId: string;
-  /** Serves, has caught up, and the API has this node as Ready. */
+  /** Whether the node is serving, has caught up with the log, and is Ready in the API. */
   ready: boolean;
-  /** The reason why it is not ready. */
+  /** Why the node is not ready. */
   unready?: string;
   replica: ReplicaStatus;
   peers: PeerState[];
-  /** The time by which its clock is ahead of most others; absent: none was measured. */
+  /** How far the node's clock is ahead of most others; absent if it was not measured. */
   clockAheadMs?: number;
-  /** The warning that its clock is too far ahead, and the remedy. */
+  /** The warning that the node's clock is too far ahead, with the remedy. */
   clockAlarm?: string;
   /**
-   * The failures that the cluster survives now, in words. Only the leader knows; `GET /cluster/v1/overview` of any node asks
-   * it.
+   * A description of the failures that the cluster can currently survive. Only the leader knows this; `GET
+   * /cluster/v1/overview` on any node queries the leader.
    */
   survival: string;
-  /** While there is no leader: the members that an election needs, and those of them that this node does not hear. */
+  /** While there is no leader: the members that an election needs, and which of them this node cannot reach. */
   leaderless?: string;
-  /** HOST:PORT of the API of each member, by the name of its node. */
+  /** The HOST:PORT of each member's API, keyed by node name. */
   apis: Record<string, string>;
-  /** HOST:PORT where clients find the API, whichever servers live; absent: at each member's own address. */
+  /**
+   * The shared HOST:PORT of the API, which works whichever servers are up. Absent if clients use each member's own
+   * address.
+   */
   clients?: string;
-  /** The nodes that hold only what concerns their Pods. Absent from programs of earlier releases. */
+  /** The cluster's agents. Nodes of earlier releases do not send this field. */
   agents?: AgentView[];
-  /** The last changes of members with their reasons, oldest first. */
+  /** The most recent membership changes with their reasons, oldest first. */
   decisions: Decision[];
-  /** On the leader: the change of members that is needed but not possible now, and the reason. */
+  /** On the leader: a membership change that is needed but currently impossible, and the reason. */
   waiting?: string;
-  /** On the leader: the members that have been gone for long, and the remedy. */
+  /** On the leader: the members that have been unreachable for a long time, and the remedy. */
   absent: string[];
-  /** Failure domains by node, and standbys by the operator's wish. */
+  /** The failure domain of each node. `held`, below, lists the members that the operator keeps as learners. */
   zones: Record<string, string>;
   held: string[];
 }
@@ -118,7 +121,10 @@ export function memberStateOf(membership: Membership, wire: Wire, room: DiskRoom
   };
 }
 
-/** A stalled log raises the same alarm, with more detail. */
+/**
+ * Adds the full-disk alarm to a replica's status, unless a stalled log has already raised the same alarm in more
+ * detail.
+ */
 function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
   const alarm = room.alarm();
   if (alarm === undefined) return members;
@@ -126,7 +132,10 @@ function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
   return { ...members, isDiskFull: true, alarms: isReported ? members.alarms : [...members.alarms, alarm] };
 }
 
-/** After a recovery a server with its old data waits for members that will never answer it. */
+/**
+ * Returns a hint about members that now belong to a recovered cluster. A server with its old data would otherwise wait
+ * for them forever.
+ */
 function estrangedFrom(names: readonly string[]): string {
   if (names.length === 0) return '';
   const cluster = `${listOf(names)} ${names.length === 1 ? 'belongs' : 'belong'} to a recovered or restored cluster`;
@@ -150,7 +159,7 @@ export function leaderlessAt(membership: Pick<Membership, 'status'>, wire: Pick<
   return leaderlessOf(members, new Set(reached.map(({ name }) => name)));
 }
 
-/** The reason why this node cannot serve now. */
+/** Returns why this node cannot serve now; undefined if it can. */
 export function unreadyReason(replica: Membership, wire: Wire): string | undefined {
   const { self, leader, commitIndex, appliedIndex, voters, learners, removed, diverged, alarms, stalled } =
     replica.status();
@@ -169,7 +178,7 @@ function survivalOf(members: ReplicaStatus, held: ReadonlySet<string>): string {
   return members.leader === undefined ? 'nobody leads' : `its leader, ${members.leader}, reports its fault tolerance`;
 }
 
-/** The API addresses of members only: the address of a removed node is of no use. */
+/** Returns the API addresses of current members only, since the address of a removed node is of no use. */
 function apisOf(members: ReplicaStatus, known: Record<string, string>): Record<string, string> {
   return Object.fromEntries(Object.entries(known).filter(([name]) => presentMember(members, name) !== undefined));
 }

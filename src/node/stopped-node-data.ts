@@ -1,6 +1,6 @@
 /**
- * Reads what the data directory of a stopped node holds: its identity, its log, and the state that the log adds up to. A damaged
- * log is read as far as it is sound: it may be the last copy, and reading it decides no vote.
+ * Reads the data directory of a stopped node: its identity, its log, and the state that results from the log. A damaged
+ * log is read as far as it is intact, because it may be the last copy and reading it affects no vote.
  */
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -29,19 +29,24 @@ export interface Leftover {
 }
 
 export interface ReadLog extends Replayed {
-  /** The files as a start would find them; undefined when they are damaged. */
+  /** The log files as a starting node would find them; undefined if they are damaged. */
   sound: Found | undefined;
-  /** The defect of the log: damage, or an earlier damage that the leader had not refilled when the node stopped. */
+  /** What is wrong with the log: damage, or earlier damage that the leader had not repaired when the node stopped. */
   trouble: string | undefined;
-  /** Entries up to this index may have been acknowledged and be missing; undefined: none are. Infinity: the index is not known. */
+  /**
+   * The index up to which acknowledged entries may be missing. Undefined if none are missing; Infinity if the index is
+   * unknown.
+   */
   repairTo: number | undefined;
-  /** The newest configuration that can be read, in a damaged log also behind the damage. */
+  /** The newest readable Raft configuration, even if it comes after the damage in a damaged log. */
   configuration: Configuration | undefined;
-  /** The difference that was found between this state and that of the other replicas. The log is sound nevertheless. */
+  /**
+   * The difference that was detected between this state and that of the other replicas. The log itself is still intact.
+   */
   diverged: string | undefined;
 }
 
-/** Faults: WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
+/** Reads the log of a stopped node. Faults: WAL_FOREIGN, WAL_VERSION; WAL_REPAIRING in the middle of a repair. */
 export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog> {
   const { repairTo, trouble } = await earlierRepair(place, path);
   const names = await disk.list(place.directory);
@@ -109,7 +114,10 @@ export function committedIn(left: Leftover, log: ReadLog): number {
   return isAlone ? endOf(log).index : log.hardState.commitIndex;
 }
 
-/** The state after the entry `upTo`, or after all there are. Faults: WAL_CORRUPT when the snapshot does not read. */
+/**
+ * Returns the state after applying entries up to `upTo`, or all entries. Faults: WAL_CORRUPT if the snapshot cannot be
+ * read.
+ */
 export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Promise<Store> {
   const store = createStore();
   if (log.snapshot !== undefined) {
@@ -133,8 +141,8 @@ export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Pr
 }
 
 /**
- * The same for a damaged snapshot: its readable part, and the later entries. Their conditions are evaluated again, so an
- * entry that depends on a lost key fails.
+ * Builds a state from the readable part of a damaged snapshot and the later entries. The entries' conditions are
+ * evaluated again, so an entry that depends on a lost key fails.
  */
 export async function salvagedStoreOf(
   left: Leftover,
@@ -153,7 +161,8 @@ export async function salvagedStoreOf(
   const { reader, damage } = salvage.finish(snapshot.meta.index, { isMended });
   const store = createStore();
   store.install(reader);
-  // Renumbered, since lost sessions are reopened in between: the entries of an unknown session would not be executed.
+  // Entries are renumbered because commands that reopen lost sessions are inserted; the entries of an unknown session
+  // would not be executed.
   const apply = (term: number, data: Uint8Array): void =>
     void store.apply({ index: store.appliedIndex + 1, term, data });
   for (const { type, term, data } of entries) {

@@ -1,5 +1,5 @@
 /**
- * Serves clients of the peer links that use the store directly, past the Kubernetes API: raw transactions and linearizable
+ * Serves peer-link clients that use the store directly, bypassing the Kubernetes API: raw transactions and linearizable
  * reads. This is for tools and benchmarks; an administrator decides who gets a certificate for it (POST
  * /cluster/v1/client-certificate).
  */
@@ -13,14 +13,20 @@ export const CLIENT_PROPOSE = 'client.propose';
 export const CLIENT_GET = 'client.get';
 
 const DEADLINE_MS = 5000;
-/** Operations in one proposal. Every node applies them in one go, and the smallest take five bytes. */
+/**
+ * The maximum number of operations in one proposal. Every node applies them without yielding, and the smallest
+ * operation is only five bytes.
+ */
 export const CLIENT_OPERATIONS_MAX = 10_000;
 
 /** A proposal: `[count, bytes]`, as store/codec's `encodeTransactions` makes them. */
 export type ClientProposal = [number, Uint8Array];
-/** The answer, for each transaction: `[revisions, deleted]`, or what failed. */
+/** The result of each transaction: `[revisions, deleted]`, or the failure. */
 export type ClientResult = [number[], number[]] | Extract<TransactionResult, { ok: false }>;
-/** A read: the key, or `[key, 'local']` for what this node has. The answer: `[modRevision, bytes]`, or null when there is none. */
+/**
+ * The response to a read: `[modRevision, bytes]`, or null if the key does not exist. The request is the key, or `[key,
+ * 'local']` to read this node's local state.
+ */
 export type ClientValue = [number, Uint8Array] | null;
 
 export function openClientDoor(wire: Wire, replica: Replica): void {
@@ -42,12 +48,16 @@ function answerOf(results: TransactionResult[]): ClientResult[] {
   return results.map((result) => (result.ok ? [result.revisions, result.deleted] : result));
 }
 
-/** A command that cannot be decoded would stop every replica that applies it, so it is decoded here first. */
+/**
+ * Validates a proposal by decoding it, because a command that cannot be decoded would stop every replica that applies
+ * it.
+ */
 function checkedProposal(client: string, payload: unknown): ClientProposal {
   const [count, bytes] = Array.isArray(payload) ? (payload as unknown[]) : [];
   if (typeof count !== 'number' || !Number.isSafeInteger(count) || count < 1 || !(bytes instanceof Uint8Array))
     throw malformed(client, 'a proposal is no [count, bytes]');
-  // Copied, small ones into Node's pool: a view of the received frame is gone after this call.
+  // The bytes are copied (small ones into Node's buffer pool), because a view of the received frame is invalid after
+  // this call.
   const body = Buffer.from(bytes);
   let operations: number;
   try {

@@ -1,14 +1,14 @@
-/** The setting `store.quota`: how large a state this server can hold. Pure. */
+/** The setting `store.quota`: the maximum size of the store on this server. Pure. */
 import { binaryQuantity, isQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
 import { QUOTA_BYTES_MAX, QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
 import { fail, known, record } from './setting-values.ts';
 
 export interface StoreSettings {
-  /** Absent: it follows from the server's memory. */
+  /** The maximum size of the store. By default it is derived from the server's memory. */
   quotaBytes?: number;
 }
 
-/** Faults: CONFIG_INVALID. */
+/** Parses the setting `store`. Faults: CONFIG_INVALID. */
 export function storeSettingsOf(input: unknown): StoreSettings {
   const given = record(input, 'store');
   known(given, 'store', ['quota']);

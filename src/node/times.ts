@@ -1,4 +1,4 @@
-/** The times of a node: their defaults, and which go together. */
+/** A node's timing settings: their defaults, and the constraints between them. */
 import { FEDERATION_TIMES, type FederationTimes } from '#src/federation/settings.ts';
 import { fail, integer, known, record } from './setting-values.ts';
 
@@ -8,13 +8,13 @@ export interface NodeTimes extends FederationTimes {
   electionMaxMs: number;
   /** The interval at which a node renews its Lease (Kubernetes: 10 s). */
   leaseRenewMs: number;
-  /** Silence before a node counts as Unknown (Kubernetes: 40 s). */
+  /** The time without a heartbeat after which a node's status becomes Unknown (Kubernetes: 40 s). */
   nodeGraceMs: number;
-  /** Further silence before its Pods are evicted (Kubernetes: 300 s). */
+  /** The additional time without a heartbeat after which the node's Pods are evicted (Kubernetes: 300 s). */
   podEvictionMs: number;
-  /** Silence of a voter before a standby takes its place. */
+  /** How long a voter may be unreachable before a learner replaces it. */
   voterReplaceMs: number;
-  /** The time that members whose last write is torn after a power cut wait for a voter that may have it whole. */
+  /** How long members whose last write was torn by a power cut wait for a voter that may have the complete write. */
   powerCutWaitMs: number;
   /** The time that a request waits for the election of a leader before it is refused. */
   leaderWaitMs: number;
@@ -33,7 +33,7 @@ export const KUBERNETES_TIMES: NodeTimes = {
   ...FEDERATION_TIMES,
 };
 
-/** Times as given, the rest as Kubernetes has them. Faults: CONFIG_INVALID. */
+/** Parses the setting `times`, with defaults for the values that are not given. Faults: CONFIG_INVALID. */
 export function parseTimes(input: unknown): NodeTimes {
   const given = record(input ?? {}, 'times');
   known(given, 'times', Object.keys(KUBERNETES_TIMES));

@@ -1,6 +1,7 @@
 /**
- * Marks unreachable nodes with a condition on their Node object, so that other nodes take over within seconds what only one
- * can hold. The Pods of such a node still wait for `times.nodeGraceMs`: they may still be running, and moving them is costly.
+ * Marks unreachable nodes with a condition on their Node object, so that other nodes take over within seconds what only
+ * one node can hold, such as an address. The Pods of such a node still wait for `times.nodeGraceMs`: they may still be
+ * running, and moving them is costly.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
@@ -22,31 +23,31 @@ const METHOD = 'cluster.hears';
 const LOOK_MS = 250;
 const ANSWER_MS = 400;
 /**
- * How long after its start a server waits for agents that it has never heard from. Setting or clearing the condition is sent
- * to every node.
+ * How long after its start a server waits for agents that it has never heard from. The wait avoids needless changes of
+ * the condition, each of which is sent to every node.
  */
 const ARRIVAL_MS = 20_000;
 
 export interface SilenceWatch {
   start(): void;
   stop(): void;
-  /** Whether this node is the one that reaches no majority. */
+  /** Whether this node itself cannot reach a majority. */
   isCutOff(): boolean;
 }
 
-/** Runs on every node; asks and writes only where the replica leads. */
+/** Creates the monitor. It runs on every node, but queries other voters and writes conditions only on the leader. */
 export function createSilenceWatch(options: {
   membership: Membership;
   wire: Peers;
   client: Client;
   clock: Clock;
   log: Log;
-  /** The names of the agents on the links: they can hold such addresses, too. Absent if there are none. */
+  /** Returns the peer names of the agents, which can hold floating addresses too. Absent if there are no agents. */
   agents?: () => readonly string[];
 }): SilenceWatch {
   const { membership, wire, client, clock, agents = () => [] } = options;
   const log = options.log.scope('silence');
-  /** Nodes that this leader has marked; undefined: the marks of earlier leaders are not known yet. */
+  /** The nodes that are marked as unreachable; undefined until the marks of earlier leaders have been read. */
   let marked: Set<string> | undefined;
 
   let startedMs = 0;
@@ -55,7 +56,10 @@ export function createSilenceWatch(options: {
 
   wire.onRequest(METHOD, () => Promise.resolve([...heardNow(wire)]));
 
-  /** Returns the suspects that a majority of the voters does not hear. A voter that does not answer has no vote about others. */
+  /**
+   * Returns the suspects that a majority of the voters cannot reach. A voter that does not respond has no vote about
+   * others.
+   */
   async function unheardBy(suspects: readonly string[]): Promise<string[]> {
     const { self, voters } = membership.status();
     const asked = voters.filter((id) => id !== self && !suspects.includes(id));
@@ -88,12 +92,12 @@ export function createSilenceWatch(options: {
     const watched = [...voters, ...learners, ...watchedAgents()];
     const suspects = watched.filter((id) => id !== self && !heard.has(id) && !marked?.has(nodeOf(id)));
     for (const id of suspects.length === 0 ? [] : await unheardBy(suspects)) {
-      // It may have come back while the others were marked.
+      // The node may have become reachable again while the others were being marked.
       if (heardNow(wire).has(id)) continue;
       await mark(nodeOf(id), true, term);
       marked.add(nodeOf(id));
     }
-    // A removed member gets no more updates, and its Node object stays Ready for a while.
+    // Removed members are marked too: they get no more updates, yet their Node objects stay Ready for a while.
     const left = status.removed.map(nodeOf).filter((name) => presentMember(status, name) === undefined);
     const removed = new Set(left.filter((name) => !agents().some((id) => nodeOf(id) === name)));
     for (const name of removed) {
@@ -117,7 +121,7 @@ export function createSilenceWatch(options: {
     clock,
     look,
     pauseMs: LOOK_MS,
-    // The member may have no Node object yet, or this node has ceased to lead.
+    // The member may have no Node object yet, or this node may no longer be the leader.
     failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: messageOf(error) }),
     log,
     problem: {
@@ -141,7 +145,7 @@ export function createSilenceWatch(options: {
   };
 }
 
-/** Returns true if the Node did not say so before. */
+/** Sets or clears the condition on a Node. Returns true if that changed it. */
 async function writeCondition(
   { client, term, nowMs }: { client: Client; term: number; nowMs: number },
   name: string,

@@ -9,10 +9,13 @@ const SHORT_DIGITS = 7;
 
 const shortOf = (commit: string | undefined): string[] => (commit === undefined ? [] : [commit.slice(0, SHORT_DIGITS)]);
 
-/** `0.3.0+abc1234`, or `0.3.0` if the commit is unknown. */
+/** Returns the version string: `0.3.0+abc1234`, or `0.3.0` if the commit is unknown. */
 export const versionOf = (commit?: string): string => [VERSION, ...shortOf(commit)].join('+');
 
-/** Clients read `gitVersion` as a semantic version, which has one `+` (semver.org §10): `v1.36.0+kontiki.0.3.0.abc1234`. */
+/**
+ * Returns the body of /version. Clients parse `gitVersion` as a semantic version, which allows only one `+` (semver.org
+ * §10): `v1.36.0+kontiki.0.3.0.abc1234`.
+ */
 export function versionInfo(commit?: string): VersionInfo {
   const build = ['kontiki', VERSION, ...shortOf(commit)].join('.');
   return {

@@ -13,7 +13,7 @@ import type { EventRecorder } from '#src/client/event-recorder.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
 
-/** Events expire, so one whose cause lasts is recorded again. */
+/** How often an Event is recorded again while its cause persists, because Events expire. */
 const AGAIN_MS = 600_000;
 
 export interface VolumeNotices {
@@ -30,7 +30,7 @@ export function createVolumeNotices(options: {
   nodeOf: (name: string) => Node | undefined;
 }): VolumeNotices {
   const { client, clock, events } = options;
-  /** When each notice was given last. */
+  /** When each notice was last published. */
   let reported = new Map<string, number>();
 
   async function contents(): Promise<Map<string, VolumeSnapshotContent>> {

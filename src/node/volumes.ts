@@ -1,7 +1,8 @@
 /**
- * A node's part in replicated volumes. Servers keep the records, answer agents and mend lost copies; every node starts the process that
- * carries the bytes, once the cluster has such volumes.
- * Read next: src/volumes/records/controller.ts (a server's side), process-client.ts there (the process), docs/volumes.md.
+ * A node's role in replicated volumes. Servers keep the volume records, serve agents' requests and replace lost copies.
+ * Every node starts the volume process, which handles the data, once the cluster has such volumes.
+ * Read next: src/volumes/records/controller.ts (a server's side), process-client.ts there (the process),
+ * docs/volumes.md.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type {
@@ -69,31 +70,41 @@ interface Order {
 
 export interface VolumesView {
   volumes: VolumeView[];
-  /** Nodes that cannot carry volumes, with what they lack. */
+  /** The nodes that cannot host replicated volumes, each with what it lacks. */
   unable: { node: string; missing: string }[];
 }
 
 export interface ServerVolumes {
   start(): void;
   stop(): void;
-  /** Changes when something about replicated volumes does; undefined if there are none. */
+  /** Returns a marker that changes whenever replicated volumes change; undefined if there are none. */
   mark(): string | undefined;
-  /** Snapshots of replicated volumes, and new volumes with given content. Undefined: this machine cannot carry volumes. */
+  /**
+   * Access to snapshots of replicated volumes, and to new volumes with given content. Undefined if this machine cannot
+   * host volumes.
+   */
   readonly content: VolumeContent | undefined;
   view(): Promise<VolumesView>;
   /**
-   * `asked`: `claim`, and the name of a node in one of `add`, `remove` (with `force`), `use` and `discard`. With an empty name `add` lets the
-   * cluster choose, and `discard` deletes a volume that was found after a restore. `verify` is always empty.
+   * Runs an operator's command. `asked` has `claim`, and a node name in one of `add`, `remove` (with `force`), `use`
+   * and `discard`. With an empty name, `add` lets the cluster choose the node, and `discard` deletes a volume that was
+   * found after a restore. `verify` is always empty.
    * Faults: VOLUME_*.
    */
   order(asked: unknown): Promise<void>;
-  /** A node is about to leave the cluster. Returns the data that only it has. Faults: VOLUME_LAST_COPY, unless that `isAccepted`. */
+  /**
+   * Call this before a node leaves the cluster. Returns the data that only that node has. Faults: VOLUME_LAST_COPY,
+   * unless `isAccepted` is true.
+   */
   beforeRemoval(node: string, isAccepted: boolean): Promise<string[]>;
-  /** What is known here without asking the nodes of the copies; undefined if it is no replicated volume. */
+  /**
+   * Returns the state of a volume's copies from local records, without querying their nodes; undefined if the volume is
+   * not replicated.
+   */
   copiesOf(volume: PersistentVolume): CopiesNow | undefined;
 }
 
-/** Undefined if this node has no process for them. */
+/** Creates the client of the volume process; undefined if this node has no such process. */
 export function carrierOf(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
   { keys, incarnation, peers, cluster }: { keys: Keys; incarnation: string; peers: Peers; cluster: VolumesCluster },
@@ -109,7 +120,7 @@ export function carrierOf(
     nodeName: config.name,
     incarnation,
     host: advertise.slice(0, advertise.lastIndexOf(':')),
-    // Several nodes of one machine take any.
+    // If several nodes share the machine, each uses any free port.
     port: config.hostShare.count === 1 ? port + 1 : 0,
     certificates: () => ({ ca: keys.trust.peer, cert: keys.peer.certificatePem, key: keys.peer.privateKeyPem }),
   });
@@ -166,7 +177,10 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   let isLeading = false;
   let unsubscribe: (() => void) | undefined;
 
-  /** A claim waits for the first volume, or a restore is about to fill it; undefined: to be looked up. */
+  /**
+   * Whether a claim is waiting for the first replicated volume, or a restore is about to fill it; undefined if this
+   * must be recomputed.
+   */
   let isAwaited: boolean | undefined;
   for (const source of [claims, classes, volumes]) source.onChange(() => (isAwaited = undefined));
   const isWanted = ({ records: known }: VolumesState): boolean => {
@@ -231,7 +245,9 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   }
   exportMetrics();
 
-  /** Where no node can carry volumes, their claims say why. */
+  /**
+   * If no node can host replicated volumes, records a ProvisioningFailed Event with the reason on each unbound claim.
+   */
   function exportClaimMetrics(): void {
     const places = [...records.local().places];
     const missing = places.flatMap(([node, place]) =>
@@ -256,11 +272,12 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     }
     // After a restore nodes may have volumes without records.
     if (cluster.mark() === undefined) return;
-    // Nodes that are not known yet would count as gone.
+    // The Node cache must be current, because nodes missing from it would count as deleted.
     await nodes.caughtUp();
     const rooms = await keeper.audit(awayMs);
     await keeper.mend(awayMs);
-    // Reports from before a change do not apply to the changed record; it is reported next time.
+    // Reports collected before a change do not apply to the changed record, so they are published only in the next
+    // round.
     if (records.local().mark === state.mark) await notices.report(viewsOf(state.records, rooms));
   }
 
@@ -281,7 +298,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     }
     const views = viewsOf(all, rooms);
     if (views.some((one) => one.lostSnapshots !== undefined || one.copies.some((copy) => copy.lastSnapshots))) {
-      // Their ids will do.
+      // If the snapshots' names cannot be read, their ids are shown instead.
       const nameOf = await notices.snapshotNames().catch(() => (_volume: string, id: string) => id);
       for (const one of views) {
         one.lostSnapshots &&= one.lostSnapshots.map((id) => nameOf(one.id, id));
@@ -382,7 +399,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   };
 }
 
-/** `namespace/name` of claims, by the ids of their replicated volumes. */
+/** Maps the id of each replicated volume to the `namespace/name` of its claim. */
 const claimsOf = (volumes: readonly PersistentVolume[]): Map<string, string> =>
   new Map(
     volumes.flatMap(({ spec }) => {

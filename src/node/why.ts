@@ -1,6 +1,7 @@
 /**
- * `GET /cluster/v1/why?type=pod&name=web&namespace=default`: any node answers it to any user, with the user's own rights. Facts
- * that only a process knows are asked of the leader (controllers, scheduler) and of the Pod's node (kubelet).
+ * `GET /cluster/v1/why?type=pod&name=web&namespace=default`: any node serves it to any user, with that user's own
+ * permissions. Information that only a running process has is requested from the leader (controllers, scheduler) and
+ * from the Pod's node (kubelet).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { presentMember } from '#src/cluster/member-names.ts';
@@ -14,11 +15,11 @@ import type { Membership } from '#src/consensus/replica/replica.ts';
 import { explain, type ActorSaid, type Placement, type Sources } from '#src/node/health/why/why.ts';
 
 const TIMEOUT_MS = 1000;
-/** Answered by the kubelet that has the Pod; all others by the leader. */
+/** The kind of query that the Pod's kubelet answers; the leader answers all others. */
 const KUBELET = 'kubelet';
-/** Questions of one user that are answered at the same time. Each may wait for other nodes. */
+/** The maximum number of concurrent requests from one user. Each may wait for other nodes. */
 const ANSWERS_PER_USER_MAX = 32;
-/** Answered at once to all users together. */
+/** The maximum number of concurrent requests across all users. */
 const ANSWERS_MAX = 1024;
 
 const NOTHING_SAID: ActorSaid = { state: '', waitsFor: '', transitions: [] };
@@ -35,7 +36,7 @@ interface Said {
   placement?: Placement | undefined;
 }
 
-/** The object that is asked about. */
+/** Identifies the object to explain. */
 export interface Asked {
   type: string;
   namespace: string;
@@ -44,7 +45,7 @@ export interface Asked {
 
 export interface Why {
   answer: (call: Pick<Call, 'query' | 'identity' | 'sender'>) => Promise<unknown>;
-  /** The same for another part of the program. Faults: ApiError. */
+  /** Explains an object for another component of the program. Faults: ApiError. */
   explain: (identity: Identity, asked: Asked) => Promise<Explanation>;
 }
 
@@ -55,14 +56,14 @@ export function createWhy(options: {
   /** The controller's report on an object, if this node leads. */
   controller: (of: Question) => Promise<ActorSaid | undefined>;
   placement: (pod: Question) => Promise<Placement | undefined>;
-  /** The name of an agent on the links, by that of its node; absent: there are none. */
+  /** Maps a node name to its agent's peer name. Absent if there are no agents. */
   agentOf?: (node: string) => string | undefined;
   /** The kubelet's reports on this node's Pods. */
   kubelet: () => readonly (ActorSaid & { uid: string })[];
   copies?: NonNullable<Sources['copies']>;
-  /** Why browsers refuse a certificate; undefined if they do not. */
+  /** Returns why browsers reject a certificate; undefined if they do not. */
   refusal?: (certificatePem: string) => string | undefined;
-  /** Asks another cluster of the federation; undefined if there is no answer. */
+  /** Requests the explanation from another cluster of the federation; undefined if it does not respond. */
   elsewhere: (cluster: string, of: Asked) => Promise<Explanation | undefined>;
 }): Why {
   const { registry, wire, membership } = options;
@@ -76,7 +77,7 @@ export function createWhy(options: {
     return { actor: silentMs === undefined ? actor : { ...(actor ?? NOTHING_SAID), silentMs } };
   }
 
-  /** The time for which a node has been silent, as the leader sees it. */
+  /** Returns how long the leader has received nothing from a node; undefined if the node is responsive. */
   function silenceOf(node: string): number | undefined {
     const status = membership.status();
     const heardMs = status.progress[presentMember(status, node) ?? '']?.lastContactMs ?? 0;
@@ -123,7 +124,7 @@ export function createWhy(options: {
     );
   }
 
-  /** Questions under way, by user. */
+  /** The number of requests in progress, keyed by user. */
   const running = new Map<string, number>();
   let all = 0;
   const seated = async (user: string, work: () => Promise<unknown>): Promise<unknown> => {
@@ -147,5 +148,8 @@ export function createWhy(options: {
   };
 }
 
-/** What a process alone knows of an object. Servers ask it of each other, and of agents. */
+/**
+ * The peer method that requests what only a running process knows about an object. Servers call it on each other and on
+ * agents.
+ */
 export const WHY_METHOD = 'cluster.why';

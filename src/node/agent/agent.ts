@@ -1,9 +1,10 @@
 /**
- * Builds an agent from ports and a configuration: a node that runs Pods and holds only what concerns them. Servers hold the
- * state; the agent reads and writes through one of them, with the identity of its node, and passes the requests of clients on.
+ * Builds an agent from ports and a configuration. An agent is a node that runs Pods and holds only the data that
+ * concerns them. Servers hold the cluster state; the agent reads and writes through one of them under its node's
+ * identity, and forwards client requests.
  * Owns: the order of starting and stopping.
  * Imports: what runs and connects Pods. Never: the replica, the registry, controllers.
- * Read next: servers.ts (whom it asks)../pod-parts.ts (its parts)../agents.ts (the side of the servers).
+ * Read next: servers.ts (how it chooses a server), ../pod-parts.ts (its components), ../agents.ts (the server side).
  */
 import { bounded } from '#src/api/node-problems.ts';
 import type { ObjectList } from '#src/api/object.ts';
@@ -62,9 +63,9 @@ const NOT_SAVED: ExpiringProblemKind = {
 };
 
 export interface AgentNode {
-  /** Faults: those of the parts, each with what to do. */
+  /** Starts the agent. Faults: those of its components, each with a remedy. */
   start(): Promise<void>;
-  /** Containers keep running, unless the machine is shutting down. */
+  /** Stops the agent. Containers keep running, unless the machine is shutting down. */
   stop(options?: { isGoingDown: boolean }): Promise<void>;
   status(): AgentStatus;
 }
@@ -76,13 +77,16 @@ export interface AgentStatus extends Partial<HealthReport> {
   clusterId: string;
   ready: boolean;
   unready?: string;
-  /** The server that it asks now; absent: none answers. */
+  /** The server that the agent currently uses; absent if none responds. */
   server?: string;
   /** HOST:PORT of the API of each server, by member. */
   apis: Record<string, string>;
 }
 
-/** All agents dial a server that has just started. One that gives up early wastes the handshake that the server has begun. */
+/**
+ * The timeout for dialing a server. It is generous because all agents dial a server that has just started, and giving
+ * up early wastes the handshake that the server has begun.
+ */
 const DIAL_MS = 5000;
 /** The start of one process, on a busy machine. */
 const STAND_IN_MS = 5000;
@@ -101,9 +105,9 @@ interface Parts {
   health: Health;
   memory: RememberingClient;
   ingress: IngressDoor;
-  /** Absent: this agent keeps no history. */
+  /** The metrics and log history; undefined if this agent keeps none. */
   telemetry: Telemetry | undefined;
-  /** Absent: this agent carries no replicated volumes. */
+  /** The client of the volume process; undefined if this agent hosts no replicated volumes. */
   volumes: ProcessClient | undefined;
   door: RelayListener | undefined;
 }
@@ -164,9 +168,14 @@ export function createAgent(options: NodeOptions): AgentNode {
   function serversOf({ own, wire, begun }: Links): ServerChoice {
     const { identity, keys } = own;
     const { disk, crypto } = ports;
-    /** The keys are written with the newest addresses, and those with the newest keys. */
+    /**
+     * The latest server addresses. Keys and addresses are written together, so each write must use the latest of both.
+     */
     let places: Servers = { peers: { ...identity.peers, ...config.peers }, apis: identity.apis ?? {} };
-    /** One answer may bring both, and two writes at once would take each other's files away. */
+    /**
+     * Writes are chained, because one response may bring both new keys and new addresses, and concurrent writes would
+     * remove each other's files.
+     */
     let written = Promise.resolve();
     const write = (): void => {
       written = written
@@ -185,7 +194,8 @@ export function createAgent(options: NodeOptions): AgentNode {
       log: ports.log,
       known: places,
       changed(known) {
-        // A start after all have moved would look for them in vain.
+        // The addresses are saved, because otherwise an agent that restarts after all servers have moved could not find
+        // them.
         places = known;
         write();
       },
@@ -270,7 +280,8 @@ function partsOf(
   });
   const memory = rememberingClient(remote, { store: createListFiles(options.ports.disk), clock });
   const cache = createCache({ client: memory.client, clock, random, log });
-  // The kubelet's own lists are its proof, and come from servers only.
+  // The kubelet treats its own lists as authoritative, so they always come from a server and never from the local
+  // cache.
   const nodeClient = { ...memory.client, list: remote.list.bind(remote) };
   const peers: Peers = {
     ...wire,
@@ -328,7 +339,7 @@ function createListFiles(disk: Disk): ListStore {
       try {
         return JSON.parse(new TextDecoder().decode(await file.read(0, await file.size()))) as ObjectList;
       } catch {
-        return undefined; // A damaged copy is no copy: the servers have the objects.
+        return undefined; // A damaged file is treated as missing, since the servers have the objects.
       } finally {
         await file.close();
       }

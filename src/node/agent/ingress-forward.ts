@@ -1,6 +1,6 @@
 /**
- * An agent forwards Ingress traffic, unread, to the proxy of a server, which has the certificates. Its Node object says so,
- * and Ingresses list the agent's address beside those of the servers.
+ * An agent forwards Ingress traffic, unread, to a server's proxy, which has the certificates. The agent announces this
+ * on its Node object, and Ingresses list its address alongside those of the servers.
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -12,7 +12,7 @@ import type { Informer } from '#src/client/informer.ts';
 import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import { addressOf } from '#src/network/node-facts.ts';
 
-/** The ports of plain connections and of TLS, in the order of the annotation. */
+/** The HTTP and HTTPS ports, in the order in which the annotation lists them. */
 const PORTS = [80, 443] as const;
 /** After its start, an agent lets clients wait for this long while it lists the Nodes. */
 const LIST_MS_MAX = 10_000;
@@ -22,11 +22,11 @@ export interface IngressDoor {
   /** Before `stop`: the ports and their connections are served until the agent has restarted. */
   leaveOpen(): Promise<void>;
   stop(): void;
-  /** For the Node object. */
+  /** Returns the annotations for the agent's Node object. */
   annotations(): Record<string, string>;
 }
 
-/** HOST:PORT of the proxies of other nodes; `which` counts in the annotation. */
+/** Returns HOST:PORT of the ingress proxies on other nodes. `which` is the index of the port in the annotation. */
 export function proxiesIn(nodes: readonly Node[], own: string, which: number): string[] {
   return nodes.flatMap((node) => {
     const port = (node.metadata.annotations?.[PORTS_ANNOTATION] ?? '').split(',')[which];

@@ -1,6 +1,6 @@
 /**
- * An agent's servers: their addresses, the current one, and how requests reach it. An agent stays with one server while that
- * answers, and fails over within seconds.
+ * Tracks an agent's servers: their addresses, the current server, and how requests reach it. An agent stays with one
+ * server as long as it responds, and fails over within seconds.
  */
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { HttpAnswer } from '#src/base/ports/http.ts';
@@ -21,12 +21,15 @@ const REPORT_MS = 2000;
 const REPORT_TIMEOUT_MS = 3000;
 /** How often an agent without a server searches for one. */
 const SEARCH_MS = 250;
-/** Time without a server after which the agent dials also those that would dial it: they may look for it elsewhere. */
+/**
+ * The time without a server after which the agent also dials the servers that would normally dial it, since they may
+ * have a wrong address for it.
+ */
 const LONELY_MS = 2000;
 /**
- * After this long without any server, the agent follows a server of another cluster at one of its own servers' addresses: the
- * cluster was recovered or restored there. Its own servers would have answered unless all were off, and then nothing would
- * answer there.
+ * After this long without any server, the agent accepts a server of another cluster at one of its own servers'
+ * addresses, on the assumption that the cluster was recovered or restored there. Its own servers would have responded
+ * unless all of them were down, and then nothing would respond at those addresses.
  */
 const FOLLOW_MS = 30_000;
 /** How long a request waits for a server. Links open quickly, and other servers replace one that dies. */
@@ -37,21 +40,21 @@ const HEAD_TIMEOUT_MS = 70_000;
 export interface ServerChoice {
   start(): void;
   stop(): void;
-  /** The node was removed from the cluster; it searches for no server until its next start. */
+  /** Stops searching for servers until the next start. Called when the node was removed from the cluster. */
   leave(): void;
-  /** Whether this agent lets in a server of another cluster, which its own authority has signed. */
+  /** Whether this agent accepts a server of another cluster whose certificate was signed by the agent's own CA. */
   mayFollow(relative: Relative): boolean;
   ask: Ask;
-  /** HOST:PORT of the APIs, the best first. */
+  /** Returns HOST:PORT of the API servers, the preferred one first. */
   apis(): string[];
-  /** The name on the links of the process that runs this node. Another agent is dialed only when it is needed. */
+  /** Returns the peer name of the process that runs the given node. Another agent is dialed only when it is needed. */
   reach(node: string): string;
-  /** The server that answers now. */
+  /** Returns the server that is currently in use. */
   current(): string | undefined;
-  /** The names of all servers that answer, the best first. */
+  /** Returns the names of all reachable servers, the preferred one first. */
   answering(): string[];
   all(): Servers;
-  /** Changes when something about replicated volumes does; undefined if there are none. */
+  /** Returns a marker that changes whenever replicated volumes change; undefined if there are none. */
   volumesMark(): string | undefined;
 }
 
@@ -60,16 +63,16 @@ export function createServerChoice(options: {
   clock: Clock;
   random: Random;
   log: Log;
-  /** What was known when this node ran last. */
+  /** The server addresses saved when this node last ran. */
   known: Servers;
-  /** Called when the servers are elsewhere than before. */
+  /** Called when the servers' addresses have changed. */
   changed: (servers: Servers) => void;
   report: () => AgentReport;
-  /** A server has made new certificates for this agent. */
+  /** Called when a server has issued new certificates for this agent. */
   onKeys: (keys: AgentKeys) => void;
-  /** This agent now belongs to another cluster, the successor of its own. */
+  /** Called when this agent has moved to another cluster, the successor of its own. */
   onHeir: (clusterId: string) => void;
-  /** The node was removed from the cluster. */
+  /** Called when the node was removed from the cluster. */
   onRemoved: (fault: Fault) => void;
 }): ServerChoice {
   const { wire, clock, random } = options;
@@ -80,15 +83,15 @@ export function createServerChoice(options: {
   let lonelySinceMs: number | undefined;
   let isNoServerReported = false;
   let volumesMark: string | undefined;
-  /** Servers of other clusters that were let in, and their clusters. */
+  /** The accepted servers of other clusters, each mapped to its cluster id. */
   const relatives = new Map<string, string>();
 
-  /** Those that answer, beginning with the one that was asked last. */
+  /** Returns the reachable servers, starting with the one that was used last. */
   function candidates(): string[] {
     const heard = heardNow(wire);
     const names = Object.keys(servers.peers).filter((name) => heard.has(name) && !relatives.has(name));
     if (current !== undefined && names.includes(current)) return [current, ...names.filter((name) => name !== current)];
-    // Agents that look for a server at the same time spread over all.
+    // The starting point is random, so that agents searching at the same time spread over all servers.
     const first = random.below(Math.max(1, names.length));
     return [...names.slice(first), ...names.slice(0, first)];
   }
@@ -159,7 +162,7 @@ export function createServerChoice(options: {
 
   /** Reports this node's state to a server; the response lists the servers. */
   async function report(): Promise<void> {
-    /** The first that answered without a leader: where none has one, the agent stays with it. */
+    /** Selects the first server that responded without a leader. It is used if no server has one. */
     let unled: (() => void) | undefined;
     const heard = heardNow(wire);
     for (const name of [...candidates(), ...[...relatives.keys()].filter((one) => heard.has(one))]) {
@@ -167,7 +170,7 @@ export function createServerChoice(options: {
         const answer = (await wire.request(name, REPORT_METHOD, options.report(), {
           timeoutMs: REPORT_TIMEOUT_MS,
         })) as Servers;
-        // A server that is cut off from the others can change nothing; one of them may.
+        // A server that is cut off from the others cannot write, so the agent first tries the remaining servers.
         if (answer.isLed === false) unled ??= () => take(name, answer);
         else return take(name, answer);
       } catch (error) {
@@ -179,7 +182,8 @@ export function createServerChoice(options: {
     const nowMs = clock.monotonicMs();
     lonelySinceMs ??= nowMs;
     if (nowMs - lonelySinceMs < LONELY_MS) return;
-    // Once: after that the wire dials with its back-off. Hundreds of agents that dial in each round would hold up a server's start.
+    // Dial only once; after that the wire redials with its own backoff. Hundreds of agents dialing in every round would
+    // delay a server's start.
     if (!isNoServerReported) wire.reachOut(true);
     if (isForsaken()) lookForHeirs();
     if (!isNoServerReported) log.warn(`${noServer().message}; its Pods keep running`);
@@ -188,7 +192,10 @@ export function createServerChoice(options: {
 
   const isForsaken = (): boolean => lonelySinceMs !== undefined && clock.monotonicMs() - lonelySinceMs >= FOLLOW_MS;
 
-  /** A restored server begins with the plain name of its node, also where it was known as NAME.2 before. */
+  /**
+   * Also dials the servers under their plain node names, because a restored server starts with that name even if it was
+   * NAME.2 before.
+   */
   function lookForHeirs(): void {
     for (const [name, address] of Object.entries(servers.peers))
       if (servers.peers[nodeOf(name)] === undefined) wire.setAddress(nodeOf(name), address);

@@ -1,6 +1,6 @@
 /**
- * The history of an agent's metrics and logs. The agent keeps it, and servers ask for it. Servers tell the agent which of its Pods are
- * scraped, and where lines and samples are sent.
+ * The history of an agent's metrics and logs. The agent stores it, and servers query it. Servers tell the agent which
+ * of its Pods to scrape, and where to send log lines and samples.
  */
 import type { Client } from '#src/client/client.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
@@ -23,7 +23,7 @@ import type { SettingsAnswer } from '#src/telemetry/settings.ts';
 const LOOK_MS = 10_000;
 const ASK_MS_MAX = 5000;
 
-/** Undefined when this agent keeps no history. */
+/** Creates the agent's telemetry, or returns undefined if this agent keeps no history. */
 export function agentTelemetryOf(
   ground: PodGround,
   { kubelet, servers, client }: { kubelet: Kubelet; servers: ServerChoice; client: Client },
@@ -69,7 +69,10 @@ export function agentTelemetryOf(
   });
 }
 
-/** Asks the server that this agent has chosen, and the others if that one keeps no telemetry. Faults: those of askServer. */
+/**
+ * Sends a request to the agent's current server, and to the others if that one keeps no telemetry. Faults: those of
+ * `askServer`.
+ */
 async function askAny(
   { wire, clock, servers }: { wire: Wire; clock: Clock; servers: ServerChoice },
   question: string,
@@ -86,8 +89,8 @@ async function askAny(
 }
 
 /**
- * Passes a server's configuration for this agent's Pods to the process, whenever it changes. Without a server, nothing
- * changes.
+ * Passes the telemetry configuration for this agent's Pods from a server to the telemetry process whenever it changes.
+ * While no server is reachable, the configuration stays as it is.
  */
 function followServers(options: { clock: Clock; log: Log; view: () => Promise<unknown>; send: Ask }): Follower {
   const { clock, log, view, send } = options;

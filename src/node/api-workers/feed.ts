@@ -1,6 +1,7 @@
 /**
- * The state of a server as the processes beside it have it: a snapshot of its store, then each change after it, in the same order and with the
- * same revisions. So a list, a page of the past or a watch from an older revision is answered there as here.
+ * Replicates a server's state to its API worker processes: a snapshot of the store, then every later change, in the
+ * same order and with the same revisions. A worker therefore serves a list, a page at a past revision or a watch from
+ * an older revision exactly as the server does.
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -15,49 +16,67 @@ import { QUOTA_COUNTERS } from '#src/server/registry/keys.ts';
 export type ToFed =
   | { type: 'snapshot'; bytes: Uint8Array }
   | { type: 'snapshotEnd' }
-  /** The events up to `revision`, as the command of a log entry. */
+  /** The events up to `revision`, encoded as the command of a log entry. */
   | { type: 'events'; command: Uint8Array; revision: number }
-  /** The present values of quota counters that have changed. Counters have no history, so they may be ahead of the events. */
+  /**
+   * The current values of the quota counters that have changed. Counters have no history, so they may be ahead of the
+   * events.
+   */
   | { type: 'counters'; values: [Key, number][] }
-  /** History up to this revision is given up. */
+  /** Compacts the history up to this revision. */
   | { type: 'compact'; revision: number }
   | { type: 'confirmed'; id: number; revision: number }
   | { type: 'unconfirmed'; id: number; code: string; message: string; retry: Fault['retry'] }
-  /** Sent every second. `outage` is why the cluster has no leader. */
+  /** Sent every second. `outage` is the reason why the cluster has no leader, if it has none. */
   | { type: 'contact'; ageMs: number | undefined; outage: string | undefined };
 
 export type FromFed =
-  /** Acknowledges this many parts of the snapshot, or commands with events. */
+  /** Acknowledges this many snapshot parts or event commands. */
   | { type: 'took'; count: number }
-  /** The state has all that was acknowledged before this message? */
+  /**
+   * Requests a linearizable read: the server replies with a revision that includes all writes acknowledged before this
+   * message.
+   */
   | { type: 'confirm'; id: number };
 
-/** Parts and commands that may be under way, and how many of them are acknowledged at a time. */
+/** The maximum number of unacknowledged snapshot parts and commands, and how many are acknowledged at a time. */
 const UNDER_WAY_MAX = 32;
 const REPORTED_AT_ONCE = 8;
-/** Events of one command. */
+/** The maximum number of events in one command. */
 const EVENTS_MAX = 1024;
-/** Beyond this the events are read from the history again. */
+/** The maximum size of the event queue. Beyond it, events are read from the store's history again. */
 const QUEUE_BYTES_MAX = 8 * 1024 * 1024;
-/** Questions that wait for an answer. Further reads are in the next one together: each question costs the server as much as a small GET. */
+/**
+ * The maximum number of outstanding `confirm` requests. Further reads are batched into the next request, because each
+ * one costs the server as much as a small GET.
+ */
 const QUESTIONS_MAX = 2;
-/** Without a leader an answer takes seconds. Later reads do not wait for the deadline of earlier ones. */
+/**
+ * How long new reads wait for outstanding `confirm` requests. Without a leader a response takes seconds, and later
+ * reads should not wait for the deadline of earlier ones.
+ */
 const QUESTION_PATIENCE_MS = 50;
 const LOOK_MS = 1000;
 const CONFIRM_MS = 10_000;
-/** Names no proposer: the outcomes are those of the server. */
+/**
+ * The session name for replicated commands. It belongs to no proposer, because the server has already decided their
+ * outcomes.
+ */
 const SESSION = 'feed';
 const COUNTERS_SESSION = 'feed-counters';
 const EVERY_KEY = { from: '', to: '\uffff' };
 
 export interface Feed {
   take(message: FromFed): void;
-  /** Sends changed counters now. Otherwise they go with the next events, or with the next confirmed read. */
+  /** Sends changed counters now. Otherwise they are sent with the next events, or with the next confirmed read. */
   sendCounters(): void;
   stop(): void;
 }
 
-/** Begins at once. `failed`: the process needs a new snapshot, and so a new feed. */
+/**
+ * Creates a feed and starts sending at once. `failed` is called when the worker needs a new snapshot, and so a new
+ * feed.
+ */
 export function createFeed(options: {
   store: Store;
   reader: Reader;
@@ -68,7 +87,7 @@ export function createFeed(options: {
 }): Feed {
   const { store, reader, clock } = options;
   let isOver = false;
-  /** The channel may belong to the next process by then. */
+  /** Nothing is sent after the feed has stopped, because the channel may belong to the next worker process by then. */
   const send = (message: ToFed): void => (isOver ? undefined : options.send(message));
   let underWay = 0;
   let goOn: (() => void) | undefined;
@@ -99,7 +118,7 @@ export function createFeed(options: {
     compacted = store.compactedRevision;
     for (const bytes of snapshot.chunks()) {
       await give({ type: 'snapshot', bytes });
-      // Each part is some milliseconds of work.
+      // Yield to the event loop, since each part takes a few milliseconds of work.
       await new Promise<void>((resolve) => clock.soon(resolve));
       if (isOver) snapshot.release();
       if (isOver) break;
@@ -199,7 +218,10 @@ interface Waiting {
   resolve: (view: StoreView) => void;
 }
 
-/** The other side. Reads of one turn are confirmed by one question, as on the server itself. */
+/**
+ * The worker's side of the feed. All reads in one event-loop turn are confirmed by a single request, as on the server
+ * itself.
+ */
 export class FedReader implements Reader {
   readonly #clock: Clock;
   readonly #send: (message: FromFed) => void;
@@ -209,7 +231,7 @@ export class FedReader implements Reader {
   #counterChanges = 0;
   #contact: { atMs: number; ageMs: number } | undefined;
   outage: string | undefined;
-  /** Reads that are in no question yet. */
+  /** Reads that are not yet covered by a `confirm` request. */
   #unasked: { resolve: (view: StoreView) => void; reject: (error: unknown) => void }[] = [];
   /** Each is answered with a revision. */
   readonly #asked = new PendingCalls<number>();
@@ -223,7 +245,7 @@ export class FedReader implements Reader {
     this.#send = send;
   }
 
-  /** The whole snapshot is here. */
+  /** Resolves when the complete snapshot has arrived. */
   get ready(): Promise<void> {
     return this.#ready.promise;
   }
@@ -323,7 +345,10 @@ export class FedReader implements Reader {
       );
   }
 
-  /** The answer may be faster than the events before it. */
+  /**
+   * Resolves a read once the store has reached its revision, because the confirmation may arrive before the events that
+   * precede it.
+   */
   #await({ revision, resolve }: Pick<Waiting, 'revision' | 'resolve'>): void {
     if (this.#store.revision >= revision) resolve(this.#store);
     else this.#waiting.push({ revision, resolve, timer: undefined });
@@ -341,7 +366,7 @@ export class FedReader implements Reader {
     }
   }
 
-  /** As the leader does it: first the floors are noted of the kinds in which nothing is lost. */
+  /** Compacts the history as the leader does: it first records the history floors of the kinds that lose no events. */
   #compact(revision: number): void {
     const floors = this.#store.floorsThrough(revision);
     if (floors !== undefined) this.#changeCounters([floors]);

@@ -1,7 +1,8 @@
 /**
- * A process beside a server that serves its API on another core: TLS, permissions, GET, LIST and watches, from a copy of the server's
- * state. Every other request is forwarded to the server unchanged.
- * Owns: which requests are answered here. Read next: feed.ts (the copy), workers.ts (the side of the server).
+ * An API worker: a helper process that serves a server's API on another core. It handles TLS, authorization, GET, LIST
+ * and watches from a copy of the server's state, and forwards every other request to the server unchanged.
+ * Owns: which requests are served here.
+ * Read next: feed.ts (the copy), workers.ts (the server side).
  */
 import type { Keys } from '#src/cluster/identity.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -29,31 +30,31 @@ export type ToWorker =
   | ToFed
   | { type: 'begin'; settings: WorkerSettings; keys: CompanionKeys }
   | { type: 'keys'; keys: CompanionKeys }
-  /** The connection comes with the message. */
+  /** Hands a client connection to the worker; the connection is passed along with the message. */
   | { type: 'serve' }
-  /** Its state no longer matches the server's, so the next process gets a full copy. */
+  /** Stops a worker whose state no longer matches the server's, so that the next process gets a full copy. */
   | { type: 'end' };
 
 export type FromWorker =
   | FromFed
-  /** It waits for the state. */
+  /** The worker has started and is waiting for the state. */
   | { type: 'begun' }
-  /** It takes connections from now on. */
+  /** The worker accepts connections from now on. */
   | { type: 'ready' }
   | LogMessage
   | ProblemMessage
   | { type: 'audit'; line: Uint8Array }
-  /** Comes every second, also with nothing, as a sign of life. */
+  /** The worker's metrics. Sent every second, even when empty, as a heartbeat. */
   | { type: 'counted'; counted: Counted[] }
   /** A client certificate was used. */
   | { type: 'used'; fingerprint: string; client: Pick<HttpClientIdentity, 'expiresMs'> & { name: string } };
 
-/** How often it reports its metrics, and checks for withdrawn certificates (workers.ts relies on that). */
+/** How often the worker reports its metrics and checks for revoked certificates. workers.ts relies on this interval. */
 const LOOK_MS = 1000;
 
 export interface ApiWorker {
   take(message: ToWorker, connection?: Connection): void;
-  /** Lets requests under way end, for a short time. */
+  /** Stops the worker, giving requests in progress a short time to finish. */
   stop(): Promise<void>;
 }
 
@@ -92,7 +93,7 @@ export function createApiWorker(options: {
 
 interface Serving {
   server: HttpServer;
-  /** The keys have changed. */
+  /** Reloads the keys after they have changed. */
   renew(): void;
   stop(): Promise<void>;
 }
@@ -173,7 +174,10 @@ async function serve(
   };
 }
 
-/** Objects that are stored as they are shown. What is computed, converted by a webhook or written is the server's. */
+/**
+ * Whether the worker serves a request itself. It only reads objects that are returned as stored; computed objects,
+ * webhook conversions and writes go to the server.
+ */
 function isAnsweredHere({ method, url }: HttpRequest, kinds: ServedKinds): boolean {
   if (method !== 'GET' || !url.startsWith('/api')) return false;
   try {
@@ -182,6 +186,6 @@ function isAnsweredHere({ method, url }: HttpRequest, kinds: ServedKinds): boole
     const kind = kinds.find(route);
     return kind?.verbs.includes('watch') === true && kind.custom?.conversion === undefined;
   } catch {
-    return false; // The server says what is wrong.
+    return false; // The server reports what is wrong with the request.
   }
 }

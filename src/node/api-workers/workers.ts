@@ -1,8 +1,9 @@
 /**
- * The processes beside a server that serve its API on other cores. They accept the connections, and the server's own thread
- * is left for consensus, writes and controllers. While none of them runs, the server answers by itself.
- * Owns: how many there are, who gets a connection, what a worker is sent. Read next: feed.ts (the state), worker.ts (the
- * other side).
+ * Manages the API workers: helper processes that serve a server's API on other cores. They accept the connections,
+ * which leaves the server's own thread for consensus, writes and controllers. While no worker is running, the server
+ * handles requests itself.
+ * Owns: the number of workers, which one gets a connection, and what a worker is sent.
+ * Read next: feed.ts (the state), worker.ts (the other side).
  */
 import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -29,27 +30,33 @@ const WORKER_HANGS: ExpiringProblemKind = {
   expiresMs: 300_000,
 };
 
-/** Of this program, and the folder in which the workers run. */
+/** The subcommand that starts a worker, and the name of the folder in which the workers run. */
 const COMMAND = 'api-worker';
 const RETRY_MS = 1000;
 const RETRY_MS_MAX = 60_000;
-/** For requests under way. */
+/** How long a stopping worker may take to finish its requests. */
 const END_MS = 5000;
 const LOOK_MS = 1000;
 /**
- * A worker that is silent for this many checks gets no connections, and is later replaced. It reports once between two
- * checks.
+ * A worker that sends nothing for this many checks gets no new connections, and is later replaced. A healthy worker
+ * reports once between two checks.
  */
 const QUIET_LOOKS = 3;
 const LOST_LOOKS = 30;
-/** With one or two cores the server and its clients keep them busy already. */
+/** The minimum number of cores for using workers. The server and its clients already keep one or two cores busy. */
 const CORES_MIN = 3;
 const CORES_PER_WORKER = 4;
 const USUAL_MAX = 4;
-/** Smaller machines have better use for what a worker takes. The kernel keeps a part of 4 GB for itself. */
+/**
+ * The minimum memory for using workers; smaller machines need the memory for other things. It is below 4 GB because the
+ * kernel reserves a part.
+ */
 const MEMORY_BYTES_MIN = 3.5e9;
 
-/** The number of workers where the settings name none. Nodes that share a machine have its cores among them. */
+/**
+ * Returns the default number of workers, used if the settings specify none. Nodes on the same machine divide its cores
+ * among them.
+ */
 export function usualApiWorkers(
   { cpuMillis, memoryBytes }: Pick<HostFacts, 'cpuMillis' | 'memoryBytes'>,
   { count }: NodeConfig['hostShare'],
@@ -60,7 +67,7 @@ export function usualApiWorkers(
 }
 
 export interface ApiWorkers {
-  /** For the server of the API; absent: there are no workers. */
+  /** The workers, as the API's HTTP server uses them; undefined if there are none. */
   helpers: HttpHelpers | undefined;
   start(): void;
   stop(): void;
@@ -69,11 +76,11 @@ export interface ApiWorkers {
 interface Worker {
   kept: KeptCompanion;
   feed: Feed | undefined;
-  /** It takes connections. */
+  /** Whether the worker accepts connections. */
   isReady: boolean;
-  /** The checks since its last message. */
+  /** The number of checks since the worker's last message. */
   quietLooks: number;
-  /** The sums of its gauges, which go with it. */
+  /** The worker's contributions to each gauge, which are removed when it exits. */
   gauges: Map<string, Counted>;
 }
 
@@ -120,7 +127,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     return worker;
   }
 
-  /** Its process has ended. */
+  /** Resets the state of a worker whose process has exited. */
   function forget(worker: Worker): void {
     worker.feed?.stop();
     worker.feed = undefined;
@@ -211,7 +218,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
     stop() {
       loop.stop();
       for (const worker of workers) {
-        // The server answers by itself until it ends.
+        // The server handles requests itself until it exits.
         worker.isReady = false;
         worker.feed?.stop();
         worker.kept.stop();

@@ -1,4 +1,7 @@
-/** Calls of functions in another process, in both directions over one ordered channel. Errors keep their class and code. */
+/**
+ * Remote procedure calls between two processes, in both directions over one ordered channel. Errors keep their class
+ * and code.
+ */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -23,16 +26,19 @@ export interface Calls<Theirs extends Methods<Theirs>> {
     name: Name,
   ): (...args: Parameters<Theirs[Name]>) => Promise<Awaited<ReturnType<Theirs[Name]>>>;
   take(message: CallMessage): void;
-  /** The other side is gone: open and later calls fail with this fault, and no more results are sent. */
+  /**
+   * Call this when the other process has exited. Pending and later calls fail with the given fault, and no more results
+   * are sent.
+   */
   end(fault: Fault): void;
 }
 
 export function createCalls<Theirs extends Methods<Theirs>, Ours extends Methods<Ours>>(options: {
   clock: Clock;
   send: (message: CallMessage) => void;
-  /** What the other side may call. */
+  /** Returns the methods that the other side may call. */
   methods: () => Ours;
-  /** Absent: the other side's methods have deadlines of their own. */
+  /** The timeout for calls. Absent if the other side's methods have their own deadlines. */
   timeout?: { ms: number; fault: () => Fault };
 }): Calls<Theirs> {
   const { clock, send, timeout } = options;

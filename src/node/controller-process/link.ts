@@ -1,6 +1,7 @@
 /**
- * The server's side of the controller process: starts it, feeds it the state, proposes its writes, and gives it up when it
- * ends or hangs. Everything that the process does to the cluster passes here, so a process that was given up changes nothing.
+ * The server's side of the controller process: starts it, feeds it the state, proposes its writes, and abandons it when
+ * it exits or hangs. Every change that the process makes to the cluster passes through here, so an abandoned process
+ * can change nothing.
  */
 import { Fault } from '#src/base/fault.ts';
 import { keepCompanion } from '#src/base/kept-companion.ts';
@@ -31,15 +32,15 @@ import {
 
 const COMMAND = 'controller-process';
 /**
- * The pause after a failure, in which the controllers run in the server's thread. Each move restarts the timers of node health,
- * so it is longer than a node's grace time and the default toleration together.
+ * The delay before restarting a failed process; meanwhile the controllers run in the server's thread. Each move
+ * restarts the node health timers, so the delay is longer than the node grace period plus the default toleration.
  */
 export const RETRY_MS = 10 * 60_000;
 const RETRY_MS_MAX = 60 * 60_000;
-/** A process that misses this many reports in a row hangs. */
+/** A process that misses this many reports in a row is considered hung. */
 export const MISSED_REPORTS_MAX = 20;
 const VIEW_TIMEOUT_MS = 10_000;
-/** It has nothing to save, and one that hangs must not outlive the server. */
+/** The process gets no time to shut down: it has nothing to save, and a hung process must not outlive the server. */
 const END_MS = 0;
 
 const FAILED: ProblemKind = {
@@ -57,7 +58,7 @@ export interface LinkOptions {
   metrics: Metrics;
   store: Store;
   reader: Reader;
-  /** Takes values in clear. */
+  /** The proposer for the process's writes. It accepts plaintext values. */
   proposer: Proposer;
   services: Omit<ServerMethods, 'propose'>;
   settings: ProcessSettings;
@@ -65,37 +66,43 @@ export interface LinkOptions {
 }
 
 export interface ProcessLink {
-  /** To be called regularly while the process is wanted. After a failure it reports the problem, and waits for the next start. */
+  /**
+   * Call this regularly while the process should be running. After a failure it reports the problem and waits until the
+   * next restart is due.
+   */
   start(): void;
   stop(): void;
-  /** 'ready': it can take over. 'none': there is no process, or it still loads the state. */
+  /**
+   * The state of the process. 'ready': it can take over the controllers. 'none': there is no process, or it is still
+   * loading the state.
+   */
   readonly state: 'none' | 'ready' | 'working';
   /** Starts the controllers in a process that is ready. */
   work(term: number, revision: number): void;
   /** Resolves when all proposals of the process so far have an outcome, or have passed their deadline. */
   settled(): Promise<void>;
-  /** Of a process that works. */
+  /** Returns the views of the controllers in the process; undefined unless the process is running them. */
   views(): ControllerViews | undefined;
 }
 
-/** What belongs to one process. */
+/** The state that belongs to one run of the process. */
 interface Session {
   state: ProcessLink['state'];
   calls: Calls<ControllerViews>;
   feed: Feed | undefined;
   missedReports: number;
-  /** The keys that it has, as JSON. */
+  /** The keys last sent to the process, as JSON. */
   keys: string;
   gauges: Map<string, Counted>;
 }
 
-/** `changed`: the state has changed without a call from outside. */
+/** Creates the link. `changed` is called when `state` changes on its own, without a method call. */
 export function createProcessLink(options: LinkOptions, changed: () => void): ProcessLink {
   const { companions, clock, metrics, store, reader, settings } = options;
   const log = options.log.scope('duties');
   const proposals = new Set<Promise<unknown>>();
   let session: Session | undefined;
-  /** Why the last process ended. It is a problem until the next one works. */
+  /** Why the last process exited. It is reported as a problem until the next process is running the controllers. */
   let failure: string | undefined;
   const send = (message: ToProcess): void => kept.send(message);
   const kept = keepCompanion({
@@ -169,7 +176,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     proposals.add(proposal);
     try {
       const results = await proposal;
-      // A write that a quota has refused is planned again, from the counters.
+      // The process needs the current counters, because it uses them to plan a write again after a quota rejected it.
       session?.feed?.sendCounters();
       return { results, revision: store.revision, busyMs: clock.busyMs?.() ?? 0 };
     } finally {

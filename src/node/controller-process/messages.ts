@@ -1,4 +1,4 @@
-/** What a leader and its controller process say to each other. */
+/** The messages between a leader and its controller process. */
 import type { LogMessage } from '#src/base/log-relay.ts';
 import type { Counted } from '#src/base/metrics.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
@@ -22,7 +22,10 @@ export type ToProcess =
   | CallMessage
   | { type: 'begin'; settings: ProcessSettings; keys: CompanionKeys }
   | { type: 'keys'; keys: CompanionKeys }
-  /** The controllers start once the copy has this revision, which includes all writes of those that ran before. */
+  /**
+   * Starts the controllers once the process's copy of the store has reached this revision, which includes all writes of
+   * the previous controllers.
+   */
   | { type: 'work'; term: number; revision: number };
 
 export type FromProcess =
@@ -30,22 +33,22 @@ export type FromProcess =
   | CallMessage
   | LogMessage
   | ProblemMessage
-  /** It waits for the state. */
+  /** The process has started and is waiting for the state. */
   | { type: 'begun' }
-  /** Its copies are complete, so it can take over at once. */
+  /** The process's caches are complete, so it can take over at once. */
   | { type: 'ready' }
-  /** Sent also when nothing was counted, as a sign of life. */
+  /** The process's metrics. Sent even when empty, as a heartbeat. */
   | { type: 'counted'; counted: Counted[] };
 
 export interface Proposed {
   results: TransactionResult[];
   /** The server's revision after the proposal was applied. */
   revision: number;
-  /** The time that the server's thread has worked since its start. */
+  /** The total busy time of the server's thread since it started. */
   busyMs: number;
 }
 
 export interface ServerMethods extends ServerServices, RegistryLinks {
-  /** `item`: the transactions as an encoded batch item, which is cheaper to send than their objects. */
+  /** Proposes transactions. `item` holds them as an encoded batch item, which is cheaper to send than the objects. */
   propose(item: Uint8Array, deadlineMs: number): Promise<Proposed>;
 }

@@ -1,10 +1,12 @@
 /**
- * Decides where the leader's controllers run, and moves them. They always begin in the server's thread, so a failover waits
- * for no process. In a large cluster they then move to a process of their own, and back if that fails or the cluster shrinks.
+ * Decides where the leader's controllers run, and moves them. They always start in the server's thread, so a failover
+ * never waits for a process. In a large cluster they then move to a separate process, and back if that process fails or
+ * the cluster shrinks.
  *
- * They never run in two places. A move stops them, waits for their writes, and commits an empty transaction behind those whose
- * outcome is unknown. The next controllers start from a state that includes it, as they do after an election.
- * Read next: write-gate.ts (stops those of the thread), link.ts (stops those of the process), process.ts.
+ * The controllers never run in two places at once. A move stops them, waits for their writes, and commits an empty
+ * transaction as a barrier behind any writes whose outcome is unknown. The next controllers start from a state that
+ * includes the barrier, as they do after an election.
+ * Read next: write-gate.ts (stops the controllers in the thread), link.ts (stops those in the process), process.ts.
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -18,19 +20,22 @@ import type { WriteGate } from './write-gate.ts';
 
 /** A cluster with this many Pods or nodes is large. */
 export const LARGE = { pods: 500, nodes: 100 };
-/** The process ends when the cluster has been below half of that for this long. */
+/** The process is stopped when the cluster has been below half the size of a large cluster for this long. */
 export const SMALL_FOR_MS = 10 * 60_000;
-/** The kernel keeps a part of 4 GB for itself. */
+/** The minimum memory for a controller process. It is below 4 GB because the kernel reserves a part. */
 const MEMORY_BYTES_MIN = 3.5e9;
 const LOOK_MS = 1000;
-/** Writes that take longer wait for a webhook. The move is then tried again later. */
+/**
+ * How long a move waits for writes in progress. Slower writes are waiting for a webhook, and the move is then retried
+ * later.
+ */
 export const DRAIN_MS = 2000;
 export const DRAIN_RETRY_MS = 30_000;
 const BARRIER_DEADLINE_MS = 10_000;
 
 /**
- * The process needs a core that the `nodes` of this machine leave, and memory for a second copy of the state. Without such a
- * core its extra work only makes rollouts longer.
+ * Returns the effective process mode for a machine. The process needs a core that the machine's `nodes` leave free, and
+ * memory for a second copy of the state. Without a free core, its extra work only slows rollouts.
  */
 export function modeOf(
   setting: ProcessMode,
@@ -45,7 +50,7 @@ export interface PlacementOptions {
   log: Log;
   mode: Exclude<ProcessMode, 'never'>;
   size: () => typeof LARGE;
-  /** The controllers of this thread, whose writes pass `gate`. */
+  /** The controllers in the server's thread, whose writes pass through `gate`. */
   thread: ControllerManager;
   gate: WriteGate;
   linkOf: (changed: () => void) => ProcessLink;
@@ -53,7 +58,7 @@ export interface PlacementOptions {
   revision: () => number;
 }
 
-/** One leadership. */
+/** The placement state for one term of leadership. */
 interface Office {
   readonly term: number;
   place: 'thread' | 'process' | 'nowhere';

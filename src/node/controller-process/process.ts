@@ -18,13 +18,13 @@ import { type ControllerManager, type ControllerViews, createControllerManager }
 import { type Calls, createCalls, isCallMessage } from './calls.ts';
 import { type FromProcess, type ProcessSettings, REPORT_MS, type ServerMethods, type ToProcess } from './messages.ts';
 
-/** A copy that stays behind the server for this long is given up, and the process with it. */
+/** If the process's copy of the store stays behind the server for this long, the process exits. */
 const CATCH_UP_MS = 60_000;
 
 interface ProcessOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys' | 'policies'>;
   send: (message: FromProcess) => void;
-  /** The process must end. */
+  /** Called on a fatal error, after which the process must exit. */
   failed: (error: unknown) => void;
 }
 
@@ -40,7 +40,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
   const metrics = createMetrics();
   let keys: Keys | undefined;
   let manager: ControllerManager | undefined;
-  // The server asks only a process that has reported `ready`.
+  // `manager` is set by then, because the server calls only a process that has reported `ready`.
   const server = createCalls<ServerMethods, ControllerViews>({ clock, send, methods: () => manager!.views });
   const reports = createLoop({
     clock,
@@ -107,7 +107,8 @@ function managerOf(
         deadlineMs,
       );
       serverBusyMs = busyMs;
-      // A writer must see its own write. An error here would hide that the write has happened, so the process ends instead.
+      // A writer must see its own write. Returning an error here would hide that the write succeeded, so the process
+      // exits instead.
       await reader.confirm({ type: 'atLeast', revision }, { deadlineMs: CATCH_UP_MS }).catch(given.failed);
       return results;
     },

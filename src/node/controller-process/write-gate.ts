@@ -1,7 +1,7 @@
 /**
- * Fences the controllers of the server's thread within one term, for which the term's own fence cannot help. Each start of
- * them gets a number that their writes carry in place of the term: 7 for the first start in term 7, then 7.1, 7.2. A write
- * with another number is refused like one of a former leader.
+ * Fences the controllers in the server's thread within a single term, where fencing by term cannot help. Each start of
+ * the controllers gets a number that their writes carry in place of the term: 7 for the first start in term 7, then
+ * 7.1, 7.2. A write with any other number is rejected like a write from a former leader.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -9,18 +9,18 @@ import type { Client, WriteOptions } from '#src/client/client.ts';
 
 export interface WriteGate {
   guard(client: Client): Client;
-  /** Returns the number to start the controllers with. */
+  /** Opens the gate, and returns the number to start the controllers with. */
   open(term: number): number;
   /**
-   * Holds new writes, and waits for those under way. If they end in time, `stop` is called, the gate closes and refuses
-   * what it held. Otherwise the held writes go on, and the result is false.
+   * Holds back new writes and waits for those in progress. If they finish in time, `stop` is called, and the gate
+   * closes and rejects the held writes. Otherwise the held writes proceed, and the result is false.
    */
   closeWhenDrained(withinMs: number, stop: () => void): Promise<boolean>;
 }
 
 export function createWriteGate(clock: Clock): WriteGate {
   let last = { term: 0, starts: 0 };
-  /** The number that writes must carry; undefined: the gate is closed. */
+  /** The number that writes must carry; undefined while the gate is closed. */
   let current: number | undefined;
   let underWay = 0;
   let draining: { drained: () => void; decided: Promise<void> } | undefined;
@@ -30,7 +30,7 @@ export function createWriteGate(clock: Clock): WriteGate {
     write: (options: O) => Promise<T>,
   ): Promise<T> {
     if (draining !== undefined) await draining.decided;
-    // Events carry no term.
+    // Writes of Events carry no term, so they use the current number.
     const { term: number = current } = options ?? {};
     if (number === undefined || number !== current) throw stopped();
     underWay += 1;

@@ -1,6 +1,6 @@
 /**
- * The self-test with a real container. The other tests use a network namespace that the node makes itself; only this one shows
- * that what the container engine starts is in the same network, and gets a resolver that works.
+ * The self-test with a real container. The other tests use a network namespace that the node creates itself; only this
+ * test shows that containers started by the engine are in the same network and get a working resolver.
  */
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { Dataplane, TestResult } from '#src/base/ports/dataplane.ts';
@@ -8,7 +8,7 @@ import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { SelfTestImage } from '../options.ts';
 import { type Probe, unlessPassed } from './self-tests.ts';
 
-/** Not the full name: Pods rely on the search list of their resolver. */
+/** The short name is used on purpose, because Pods rely on their resolver's search list. */
 const SERVICE = 'kubernetes.default';
 const PORT = 443;
 const BEFORE = ['services', 'dns'];
@@ -34,7 +34,8 @@ export function containerProbe({ provideImage, dataplane, kubelet }: ContainerPr
       const why = output || `exit code ${exitCode}`;
       return { result: 'failed', detail: `a container did not reach the Service ${SERVICE}:${PORT}: ${why}` };
     } catch (error) {
-      // The kubelet reports an engine that is down, and a full range is no fault.
+      // These cases do not fail the test: the kubelet reports an engine that is down, and an exhausted Pod address
+      // range is not a defect.
       const isElsewhere = isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'KUBELET_NO_ADDRESS');
       return {
         result: isElsewhere ? 'not measured' : 'failed',

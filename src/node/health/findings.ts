@@ -3,7 +3,7 @@ import type { Finding } from '#src/cluster/findings.ts';
 import { isStateOfMember, type HealthReport } from './health.ts';
 
 const LEVELS = { passed: 'ok', failed: 'error', pending: 'unknown', 'not measured': 'unknown' } as const;
-/** The names that the problems of these tests have. */
+/** Maps self-test names to the names under which their problems are reported. */
 const CHECKS: Readonly<Record<string, string>> = {
   services: 'pod-network',
   container: 'pod-network',

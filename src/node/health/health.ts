@@ -1,6 +1,6 @@
 /**
- * The health of a node, server or agent: its problems and the results of its self-tests.
- * Owns: the moments at which a changed list goes to the log, the metrics and the Node object.
+ * The health of a server or agent: its problems and the results of its self-tests.
+ * Owns: when a changed problem list is written to the log, the metrics and the Node object.
  * Read next: base/problems.ts (the list), self-tests.ts, probes.ts, api/node-problems.ts (its form in the Node).
  */
 import { createLoop } from '#src/base/loop.ts';
@@ -24,11 +24,11 @@ const ALARM: ProblemKind = {
   remedy: 'docs/repair.md has a section for each alarm.',
   afterMs: 0,
 };
-/** `status` and `doctor` have lines of their own for these. */
+/** Whether a problem is a lost leader or an alarm. `status` and `doctor` print separate lines for these. */
 export const isStateOfMember = ({ part }: Problem): boolean => part === CUT_OFF.part || part === ALARM.part;
 
 export interface MemberState {
-  /** Why this node reaches no leader. */
+  /** Why this node cannot reach a leader; undefined if it can. */
   cutOff: string | undefined;
   alarms: readonly string[];
 }

@@ -1,6 +1,6 @@
 /**
- * The self-test between this node and each other machine. It publishes what it finds in the node's annotations, from which both
- * sides choose their routes.
+ * The self-test between this node and each other machine. It publishes its results in the node's annotations, from
+ * which both sides choose their routes.
  * Read next: network/pod-paths.ts (the choice), drivers/dataplane/crossing.ts (the packets).
  */
 import type { Node } from '#src/api/objects/node.ts';
@@ -42,7 +42,7 @@ interface MachinesProbeParts {
   nodeName: string;
 }
 
-/** One round with one machine. */
+/** The result of one test round with one machine. */
 interface PathResult {
   name: string;
   route: PodRoute;
@@ -52,7 +52,7 @@ interface PathResult {
 
 export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
   const { clock, log, dataplane, client, nodeName } = parts;
-  // The proxy keeps it current.
+  // The service proxy keeps this informer running.
   const nodes = parts.cache.shared<Node>('nodes');
   let histories = new Map<string, PathHistory>();
 
@@ -76,7 +76,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
     const before = histories;
     histories = new Map();
     return [...Map.groupBy(rounds, ({ route }) => route.via)].map(([machine, ofMachine]) => {
-      // The nodes of one machine share their routes, so the best answer shows what these carry.
+      // The nodes of one machine share their routes, so the best result shows what those routes can carry.
       const best = ofMachine.toSorted((a, b) => rankOf(a.crossing) - rankOf(b.crossing))[0]!;
       const round = { way: best.route, crossing: best.crossing, nowMs: clock.monotonicMs() };
       const { history, verdict } = judgePath(before.get(machine), round);
@@ -88,7 +88,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
   async function publish(own: Node, { others, paths }: { others: Node[]; paths: PathResult[] }): Promise<void> {
     const machines = new Set(others.map(machineOf));
     const tunnelled = new Set(machinesIn(own, TUNNEL_TO).filter((machine) => machines.has(machine)));
-    // A tunnel that only the other side lists is the other side's to end.
+    // A tunnel that only the other side lists can only be removed by the other side.
     const changes = paths.filter(
       ({ route, verdict }) => verdict === 'change' && (!route.isTunnelled || tunnelled.has(route.via)),
     );
@@ -115,7 +115,10 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
       else log.info(`changing to the tunnel: ${WHY_TUNNELLED}`, { node: name });
   }
 
-  /** What a round depends on. Heartbeats, and what other nodes find among each other, change none of it. */
+  /**
+   * Returns the Node fields that a round depends on. Heartbeats, and test results between other nodes, change none of
+   * them.
+   */
   function factsOf(node: Node): string {
     const own = machineOf(nodes.get(undefined, nodeName)) ?? '';
     if (machineOf(node) === own) return own;
@@ -130,7 +133,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
         effect: 'Pods on this node and on those machines do not reach each other.',
         remedy:
           'Allow UDP 4789 (with WireGuard: 51820) between the machines, in their firewalls and in those of the network.',
-        // The test fails only after several rounds on both sides.
+        // No extra delay is needed, because the test fails only after several rounds on both sides.
         afterMs: 0,
       },
     },
@@ -155,7 +158,7 @@ const namesOf = (paths: readonly PathResult[]): string => someNames(paths.map(({
 
 const bytesOf = (paths: readonly PathResult[]): number => Math.min(...paths.map(({ crossing }) => crossing.bytes));
 
-/** The test has passed only if it has passed with every machine. */
+/** Combines the results. The test passes only if it passed with every machine. */
 function summaryOf(paths: readonly PathResult[], { untested }: { untested: readonly Node[] }): TestResult {
   const {
     passed = [],

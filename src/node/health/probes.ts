@@ -1,4 +1,4 @@
-/** What a node tests of itself. Each probe takes the path that users take. */
+/** The self-test probes of a node. Each probe takes the same path as user traffic. */
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -13,7 +13,7 @@ import type { Proxy } from '#src/network/proxy.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import type { Probe } from './self-tests.ts';
 
-/** In a new cluster the Services of the API and of DNS are made a moment after the first node starts. */
+/** How long to wait for the API and DNS Services, which a new cluster creates shortly after its first node starts. */
 const FIRST_OBJECTS_MS = 15_000;
 const PENDING: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
 const IN_ENGINE_NETWORK =
@@ -21,7 +21,10 @@ const IN_ENGINE_NETWORK =
 const HOST_RESOLVERS = "Pods use this machine's resolvers, which do not know the names of Services";
 const RESTART = 'If the process hangs, kill it: the node starts another.';
 const ANSWER_MS = 5000;
-/** The telemetry process starts after the Pods, and a question would start it at once. */
+/**
+ * The delay before the first telemetry test. The telemetry process starts after the Pods, and a query would start it at
+ * once.
+ */
 const TELEMETRY_FIRST_MS = 15_000;
 
 export function networkProbe(parts: {
@@ -33,7 +36,7 @@ export function networkProbe(parts: {
   podNetwork: RuntimeInfo['network'];
 }): Probe<'services' | 'dns'> {
   const { clock, dataplane, proxy, dns } = parts;
-  // The proxy keeps it current.
+  // The service proxy keeps this informer running.
   const services = parts.cache.shared<Service>('services');
   const startMs = clock.monotonicMs();
   return {
@@ -70,8 +73,9 @@ export function networkProbe(parts: {
 }
 
 /**
- * Without a routed network the tests run in the machine's own network. A failure there concerns Pods too, but a success counts only
- * if Pods take the same path. `hasResolver`: Pods are given the cluster's DNS server.
+ * Adjusts test results to what they prove about Pods. Without a routed network the tests run in the machine's own
+ * network. A failure there affects Pods too, but a success counts only if Pods take the same path. `hasResolver` tells
+ * whether Pods are given the cluster's DNS server.
  */
 export function onPathOfPods(
   found: NetworkTestResults,
@@ -102,7 +106,7 @@ export function ingressProbe(ingress: Ingress, prober: Prober): Probe<'ingress'>
 export function telemetryProbe(telemetry: Telemetry): Probe<'telemetry'> {
   return {
     firstMs: TELEMETRY_FIRST_MS,
-    // The process has the lowest priority, so on a busy machine it may be late.
+    // The telemetry process has the lowest priority, so on a busy machine it may respond late.
     tests: {
       telemetry: {
         part: 'telemetry',

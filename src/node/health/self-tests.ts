@@ -1,5 +1,6 @@
 /**
- * Runs the self-tests of a node: at its start, soon after changes, and again and again. A test that keeps failing is a problem.
+ * Runs the self-tests of a node: at startup, soon after changes, and periodically. A test that keeps failing is
+ * reported as a problem.
  * Read next: probes.ts, container-probe.ts, machines-probe.ts (what is tested).
  */
 import { backoffMs } from '#src/base/backoff.ts';
@@ -10,11 +11,14 @@ import type { TestResult } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';
 
-/** With the time that a failure must last, every view names it within a minute. */
+/**
+ * The interval between runs. Together with the time that a failure must last, it ensures that a failure is reported
+ * everywhere within a minute.
+ */
 const EVERY_MS = 40_000;
-/** A rollout changes the rules many times a second. */
+/** The minimum time between runs triggered by changes, since a rollout changes the rules many times a second. */
 const AFTER_CHANGE_MS = 10_000;
-/** The pause after a test that failed or has to wait doubles from the first to the longest. */
+/** The backoff after a test that failed or is pending. It doubles from `firstMs` up to `maxMs`. */
 const RETRY = { firstMs: 100, maxMs: 3000 };
 const COSTLY_RETRY = { firstMs: 500, maxMs: EVERY_MS };
 
@@ -24,31 +28,36 @@ export interface SelfTest extends TestResult {
   part?: string;
 }
 
-/** The last result of a test of this node. */
+/** Returns the latest result of one of this node's tests. */
 export type ResultOf = (name: string) => TestResult | undefined;
 
 /** One attempt that gives the results of one or more tests. */
 export interface Probe<Name extends string = string> {
-  /** What the failure of each test means. */
+  /** The problem to report when each test fails. */
   tests: Record<Name, ProblemKind>;
-  /** A test without a result does not apply to this node now. Rejects when the probe itself cannot run. */
+  /**
+   * Runs the probe. A test without a result does not currently apply to this node. Rejects if the probe itself cannot
+   * run.
+   */
   run(resultOf: ResultOf): Promise<Partial<Record<Name, TestResult>>>;
-  /** The tests that it builds on. It runs when their results change, and not after each change of the rules. */
+  /**
+   * The tests that this probe depends on. It runs when their results change, instead of after each change of the rules.
+   */
   after?: readonly string[];
-  /** Once it has passed, it runs only on request. */
+  /** Marks an expensive probe, which runs only on request once it has passed. */
   isCostly?: true;
-  /** Calls `wake` when the probe should run at once. Returns the function that ends this. */
+  /** Subscribes to events that should run the probe at once by calling `wake`. Returns the unsubscribe function. */
   watch?(wake: () => void): () => void;
-  /** The time from the start of the node to the first run; absent: none. */
+  /** The delay between the start of the node and the first run; none by default. */
   firstMs?: number;
 }
 
 export interface SelfTests {
   start(): void;
   stop(): void;
-  /** Something that the tests depend on has changed. */
+  /** Call this when something that the tests depend on has changed. */
   changed(): void;
-  /** Runs all now, and resolves when they have ended, or after `waitMs`. */
+  /** Runs all tests now, and resolves when they have finished or after `waitMs`. */
   runNow(waitMs: number): Promise<void>;
   results(): SelfTest[];
 }
@@ -92,14 +101,14 @@ interface RunnerParts {
   clock: Clock;
   log: Log;
   results: Map<string, TestResult>;
-  /** The test has another result than before. */
+  /** Called when a test's result differs from its previous one. */
   onResult: (name: string) => void;
 }
 
 function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerParts) {
   const tests = Object.entries(probe.tests);
   const retry = probe.isCostly ? COSTLY_RETRY : RETRY;
-  /** Runs in a row that failed or had to wait. */
+  /** The number of consecutive runs that failed or were pending. */
   let unsettledRuns = 0;
   let lastMs = -Infinity;
   let isStopped = false;
@@ -179,7 +188,8 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
     },
     resultChanged(name: string): void {
       if (!probe.after?.includes(name)) return;
-      // The reason why it was not measured may be gone, and whoever waits for the results must wait for the next one.
+      // The test becomes pending again: the reason why it was not measured may no longer apply, and callers must wait
+      // for its next result.
       if (has('not measured')) record(() => ({ result: 'pending', detail: `the self-test '${name}' has just ended` }));
       wake();
     },
@@ -191,7 +201,10 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
   };
 }
 
-/** The result of a test that depends on others; undefined if they have all passed, and it can run. */
+/**
+ * Returns the result to report for a test whose prerequisites have not all passed; undefined if they have, and it can
+ * run.
+ */
 export function unlessPassed(names: readonly string[], resultOf: ResultOf): TestResult | undefined {
   for (const name of names) {
     const { result = 'not measured', detail = '' } = resultOf(name) ?? {};

@@ -1,6 +1,7 @@
 /**
- * A control plane for tests (`kontiki run`): the API server, controllers and scheduler of a server, on a store in memory. It has no
- * consensus, disk, kubelet or network, so it starts quickly, needs no rights, and ends with its process.
+ * A control plane for tests (`kontiki run`): a server's API server, controllers and scheduler on an in-memory store. It
+ * has no consensus, disk, kubelet or network, so it starts quickly, needs no privileges, and disappears when its
+ * process exits.
  * Read next: memory-replica.ts, src/cli/commands/test-cluster.ts (its process).
  */
 import { CONTROLLER_NAMES, createControllers } from '#actors/controllers/controllers.ts';
@@ -34,29 +35,30 @@ const HOST = '127.0.0.1';
 const SERVICE_CIDR = '10.96.0.0/16';
 const SCHEDULER = 'scheduler';
 
-/** The parts that a test can switch off. */
+/** The names of the controllers, and the scheduler, that a test can switch off. */
 export const SWITCHABLE: readonly string[] = [...CONTROLLER_NAMES, SCHEDULER].toSorted();
 
 export interface MemoryClusterOptions extends Pick<NodeOptions, 'manifests' | 'describe'> {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http'>;
   commit: string | undefined;
-  /** Those of SWITCHABLE that run. */
+  /** The names from `SWITCHABLE` that should run. */
   controllers: readonly string[];
 }
 
 export interface MemoryCluster {
-  /** Of the API, on 127.0.0.1. */
+  /** The port of the API on 127.0.0.1. */
   port: number;
   admin: Leaf & { authorityPem: string };
   cache: Cache;
 }
 
-/** Faults: those of `Http.serve`. */
+/** Starts an in-memory control plane. Faults: those of `Http.serve`. */
 export async function startMemoryCluster(options: MemoryClusterOptions): Promise<MemoryCluster> {
   const { ports, commit, describe } = options;
   const { crypto } = ports;
   const trust = await createTrust(crypto);
-  // Its RSA key takes long, and is made in another thread meanwhile.
+  // The administrator's certificate is awaited later, because generating its RSA key is slow and runs in another
+  // thread.
   const admin = issueAdmin(crypto, trust);
   const registry = registryOf(ports, trust);
   const client = clientOf(registry, 'system:apiserver', 'system:masters');
@@ -77,8 +79,9 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
 }
 
 /**
- * Kontiki's own definitions, the Ingress class and the driver of replicated volumes have no effect here. They would be in the way of
- * a test that brings its own, such as another release of the Gateway API.
+ * Whether a default object is created in a test cluster. Kontiki's own CRDs, the IngressClass and the replicated volume
+ * driver are left out: they have no effect here, and would conflict with a test that brings its own, such as another
+ * release of the Gateway API.
  */
 function isForTests({ apiVersion = '', kind = '', metadata }: KubeObject): boolean {
   if (kind === 'StorageClass') return metadata?.name === 'local-path';
@@ -112,7 +115,8 @@ function startControllers(
   { ports, controllers }: MemoryClusterOptions,
   { registry, cache, trust }: { registry: Registry; cache: Cache; trust: Trust },
 ): void {
-  // They start before the default roles exist, and a test may delete those.
+  // The controllers run as system:masters, because they start before the default roles exist, and a test may delete
+  // those roles.
   const client = clientOf(registry, 'system:kube-controller-manager', 'system:masters');
   const builtIns = createControllers({
     ...ports,

@@ -1,4 +1,4 @@
-/** The store without consensus or disk: a proposal is applied in the next turn, and every read is current. */
+/** A store without consensus or disk: a proposal is applied in the next event-loop turn, and every read is current. */
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Command, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
@@ -24,7 +24,7 @@ export class MemoryReplica implements Proposer, Reader {
   }
 
   async propose(transactions: Transaction[]): Promise<TransactionResult[]> {
-    // Without this turn, controllers that react to their own writes would keep requests from being read.
+    // Yield to the event loop; otherwise controllers that react to their own writes would starve incoming requests.
     await new Promise<void>((resolve) => this.#clock.soon(resolve));
     const results = this.#commit(transactions);
     this.#compactHistory();

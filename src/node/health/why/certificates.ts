@@ -1,4 +1,4 @@
-/** Which certificate a client is shown for a name, and whether browsers take it. */
+/** Explains which certificate the proxy presents for a host name, and whether browsers accept it. */
 import { formatTime } from '#src/api/object.ts';
 import { createCertificateChooser } from '#src/network/ingress/match.ts';
 import type { Certificate, Table } from '#src/network/ingress/route.ts';
@@ -9,7 +9,7 @@ export interface Described {
   notAfterMs: number;
 }
 
-/** Why browsers refuse a certificate for any name; undefined if they do not. */
+/** Returns why browsers reject a certificate because of its validity period; undefined if it is currently valid. */
 export function timeTrouble(
   { notBeforeMs, notAfterMs }: Pick<Described, 'notBeforeMs' | 'notAfterMs'>,
   nowMs: number,
@@ -18,7 +18,10 @@ export function timeTrouble(
   return notBeforeMs > nowMs ? 'browsers refuse it: the certificate is not valid yet' : undefined;
 }
 
-/** `trouble`: why a browser refuses it. `way` is where the client comes in. */
+/**
+ * Explains the certificate for a host. `way` is the port at which the client connects. In the result, `trouble` is why
+ * a browser rejects the certificate.
+ */
 export function explainCertificate(
   host: string,
   way: { door: number; isForIngresses: boolean },

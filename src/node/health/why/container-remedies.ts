@@ -1,6 +1,6 @@
 /**
- * Advice for a container that gets no image or does not start, from the error of the engine or the kubelet. An error that is not known
- * here gets no advice: a guess sends the user the wrong way. Pure.
+ * Advice for a container whose image cannot be pulled or that does not start, based on the engine's or kubelet's error.
+ * An unknown error gets no advice, because a guess would mislead the user. Pure.
  */
 import type { ContainerStatus } from '#src/api/objects/pod.ts';
 import { PRESENT_IMAGE_NOTE, readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
@@ -9,12 +9,12 @@ const LOAD = 'or load the image with `kontiki image load`';
 const USE_PRESENT =
   'to run the image that the node has, set `imagePullPolicy: IfNotPresent` (for the tag `latest` the default is Always)';
 
-/** Returns true if a login could end this failure of a pull. */
+/** Whether registry credentials could fix this image pull failure. */
 export function mayNeedLogin(message: string, image: string): boolean {
   return ['login', 'often', 'missing'].includes(registryFailureOf(message, image) ?? '');
 }
 
-/** The advice for the error of a pull. */
+/** Returns the advice for an image pull error. */
 export function imageRemedy(message: string, about: { image: string; node: string }): string | undefined {
   if (message.includes('failed to get the loaded image '))
     return 'load the image again with `kontiki image load`, or start a node that has it; `kontiki image ls` lists them';
@@ -58,7 +58,7 @@ function registryRemedy(message: string, { image, node }: { image: string; node:
 const OTHER_PLATFORM =
   'build it with `docker build --platform`, or select other nodes by the label `kubernetes.io/arch`';
 
-/** The advice by the reason of a waiting container, where the reason has one cause. */
+/** Advice keyed by the waiting reason of a container, for reasons that have a single cause. */
 const BY_REASON: Readonly<Record<string, string>> = {
   InvalidImageName: "correct the container's `image`",
   ImageInspectError:
@@ -67,7 +67,7 @@ const BY_REASON: Readonly<Record<string, string>> = {
     'load the image with `kontiki image load`, set `imagePullPolicy: IfNotPresent`, or add the `imagePullSecrets` with which it was pulled there',
 };
 
-/** The advice by the error of a start. The first match counts. */
+/** Advice by the pattern of a start error. The first match is used. */
 const BY_ERROR: readonly (readonly [RegExp, string])[] = [
   [/^volume "/, 'the Event FailedMount says why; the container starts as soon as the volume is mounted'],
   [
@@ -109,7 +109,10 @@ type Terminated = NonNullable<ContainerStatus['state']>['terminated'];
 export const isStartError = (end: Terminated): boolean =>
   end?.reason === 'StartError' || end?.reason === 'ContainerCannotRun';
 
-/** The advice for a container that has its image and does not run. `place`: `NAME -n NAMESPACE -c CONTAINER`. */
+/**
+ * Returns the advice for a container that has its image but is not running. `place` is `NAME -n NAMESPACE -c
+ * CONTAINER`.
+ */
 export function startRemedy(
   { state, lastState }: ContainerStatus,
   { node, place }: { node: string; place: string },

@@ -1,4 +1,4 @@
-/** Objects that run in several clusters of a federation: which of the clusters holds them up. */
+/** Explains an object that runs in several clusters of a federation: which cluster is blocking it. */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import { BINDING_CURRENT, HERE_ANNOTATION } from '#src/api/well-known.ts';
@@ -14,13 +14,16 @@ interface Binding extends KubeObject {
 }
 
 interface Spread {
-  /** The whole answer, when the cause is not in this cluster. */
+  /** The complete explanation, if the cause is in another cluster. */
   elsewhere?: Explanation;
   /** The findings that precede the object's own in this cluster. */
   chain: Link[];
 }
 
-/** Undefined: the object is in this cluster only, or the user may not see where else. */
+/**
+ * Explains an object across clusters. Returns undefined if it exists only in this cluster, or if the user may not see
+ * where else it runs.
+ */
 export async function explainSpread(named: Named, look: Look, sources: Sources): Promise<Spread | undefined> {
   const { kind, object } = named;
   const { name = '', namespace = '', annotations } = object.metadata ?? {};
@@ -79,7 +82,10 @@ function unplaced({ kind, object }: Named): Explanation {
 
 const typeOf = ({ kind }: Named): string => (kind.group === '' ? kind.resource : `${kind.resource}.${kind.group}`);
 
-/** 'none': it is not placed yet. Undefined: the user may not know. */
+/**
+ * Returns the object's binding, 'none' if the object has not been placed yet, or undefined if the user may not read the
+ * binding.
+ */
 async function bindingOf({ kind, object }: Named, look: Look): Promise<Binding | 'none' | undefined> {
   const { name = '', namespace = '' } = object.metadata ?? {};
   const type = kind.namespaced ? 'resourcebindings' : 'clusterresourcebindings';

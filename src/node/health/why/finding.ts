@@ -7,28 +7,34 @@ import type { Explanation, Look, Named, Placement, Step } from './read-objects.t
 /** The report of an object's actor: a controller's on the leader, or a kubelet's. */
 export interface ActorSaid {
   state: string;
-  /** The machine's name of the state, where `state` is that of an earlier release. */
+  /** The state's name in the state machine, for cases where `state` has the name used by an earlier release. */
   lifecycleState?: string;
-  /** The guards that held in its machine's last decision, and the actions that followed. */
+  /** The guards that were true in the state machine's last decision, and the actions that followed. */
   guards?: string[];
   actions?: string[];
   waitsFor: string;
   transitions: readonly Step[];
-  /** The time for which the leader has heard nothing from this Node; absent while it answers. */
+  /** How long the leader has received nothing from this Node; absent while the Node responds. */
   silentMs?: number;
 }
 
-/** Facts that only the running nodes know; undefined if none does, or if one runs an older release. */
+/**
+ * Sources of information that only the running nodes have. Each returns undefined if no node has it, or if the node
+ * runs an older release.
+ */
 export interface Sources {
   client: Client;
   controller(of: { kind: string; namespace: string; name: string }): Promise<ActorSaid | undefined>;
   kubelet(node: string, uid: string): Promise<ActorSaid | undefined>;
   placement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
-  /** Undefined if it is no replicated volume. */
+  /** Returns the state of a replicated volume's copies; undefined if the volume is not replicated. */
   copies?(volume: PersistentVolume): CopiesNow | undefined;
-  /** Why browsers refuse this certificate, whatever name they ask for; undefined if they do not. */
+  /** Returns why browsers reject this certificate regardless of the host name; undefined if they do not. */
   refusal?(certificatePem: string): string | undefined;
-  /** The explanation of another cluster of the federation; undefined if it is this one, or does not answer. */
+  /**
+   * Returns another federation cluster's explanation of an object; undefined if `cluster` is this cluster or does not
+   * respond.
+   */
   elsewhere?(cluster: string, of: { type: string; namespace: string; name: string }): Promise<Explanation | undefined>;
 }
 
@@ -36,14 +42,17 @@ export interface Sources {
 export interface Finding {
   /** The state, in one or two words. */
   state: string;
-  /** Completes "waits for …"; absent if it is not waiting. */
+  /** Text that completes "waits for …"; absent if the object is not waiting. */
   waitsFor?: string | undefined;
   /** The remedy, in one sentence. */
   remedy?: string | undefined;
-  /** The objects that it waits for. */
+  /** The next object in the chain of causes, which this object waits for. */
   next?: Named | undefined;
   placement?: Placement | undefined;
 }
 
-/** `object` is of the kind that the explainer is listed under; `said` by its controller. */
+/**
+ * Explains one object. `object` is of the kind under which the explainer is registered, and `said` is its controller's
+ * report.
+ */
 export type Explainer = (object: never, look: Look, said: ActorSaid | undefined, sources: Sources) => Promise<Finding>;

@@ -1,6 +1,7 @@
 /**
- * Explains why a Gateway or a route of Gateway API leads nowhere: its class, its own conditions, the Services and Pods behind it.
- * The leader has judged references already, so its conditions are read and not computed again.
+ * Explains why a Gateway or a Gateway API route serves no traffic, by checking its class, its conditions, and the
+ * Services and Pods behind it. The leader has already resolved the references, so its conditions are read instead of
+ * being computed again.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -20,7 +21,7 @@ import type { Explainer, Finding } from './finding.ts';
 import { explainEmpty } from './ingresses.ts';
 import type { Look } from './read-objects.ts';
 
-/** By kind, in the group of Gateway API. */
+/** The explainers for the Gateway API group, keyed by kind. */
 export const GATEWAYS: Readonly<Record<string, Explainer>> = {
   Gateway: explainGateway,
   HTTPRoute: explainRoute,
@@ -54,7 +55,9 @@ async function explainGateway(gateway: Gateway, look: Look): Promise<Finding> {
   };
 }
 
-/** The first listener of a Gateway that has its certificates made, and has none yet. */
+/**
+ * Returns the finding for the first listener whose certificate is to be issued automatically but does not exist yet.
+ */
 function certificateProblem({ status }: Gateway): Finding | undefined {
   for (const { name, conditions } of status?.listeners ?? []) {
     const found = conditions.find(({ reason }) => reason === 'InvalidCertificateRef');
@@ -68,14 +71,14 @@ function certificateProblem({ status }: Gateway): Finding | undefined {
   return undefined;
 }
 
-/** Who else serves it; undefined if it is ours. */
+/** Returns a finding if another controller is responsible for the Gateway; undefined if Kontiki is. */
 async function otherController({ spec }: Gateway, look: Look): Promise<Finding | undefined> {
   const name = spec.gatewayClassName;
   let found: GatewayClass | undefined;
   try {
     found = (await look.find(`gatewayclasses.${GROUP}`, name, ''))?.object as GatewayClass | undefined;
   } catch (error) {
-    // Users of one namespace may not read classes; then only the name is known.
+    // A user limited to one namespace may not read GatewayClasses; then only the class name is known.
     if (!isApiError(error) || error.status !== 403) throw error;
     if (name === CLASS_NAME) return undefined;
   }

@@ -1,13 +1,13 @@
-/** Explains the handling of a request before it reaches a Pod, in the order of the proxy's gate. */
+/** Explains how the proxy handles a request before it reaches a Pod, in the order of the proxy's checks. */
 import { CHALLENGE_PATH, type Handling, isWholeUrl, type Limits } from '#src/network/ingress/route.ts';
 
 interface Handled {
   steps: string[];
-  /** The request ends here, with this answer. */
+  /** The response that the proxy sends itself, if the request does not reach a Pod. */
   answer?: string;
-  /** Whether that answer is what the client wants. */
+  /** Whether that response counts as a success for the client. */
   passes: boolean;
-  /** It comes back with TLS. */
+  /** Whether the client is redirected to HTTPS. */
   isSentToTls: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** Explains a Pod that cannot start because a Pod of another node has its volume, as in a rolling update with a ReadWriteOnce claim. */
+/**
+ * Explains a Pod that cannot start because a Pod on another node is using its volume, as in a rolling update with a
+ * ReadWriteOnce claim.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -7,7 +10,7 @@ import { claimsOf } from '#src/api/volume-binding.ts';
 import type { Finding } from './finding.ts';
 import type { Look } from './read-objects.ts';
 
-/** Undefined: no other Pod holds it up, or the user may not see that. */
+/** Returns undefined if no other Pod is blocking this one, or if the user may not see that Pod. */
 export async function explainHeldClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {
   if (hasStarted(pod)) return undefined;
   try {
@@ -48,7 +51,10 @@ async function holderOf(name: string, pod: Pod, look: Look): Promise<Pod | undef
   );
 }
 
-/** ReplicaSets of one Deployment are named after it, with the hash of their template. */
+/**
+ * Whether two Pods belong to different ReplicaSets of one Deployment. ReplicaSets are named after their Deployment,
+ * plus the hash of their template.
+ */
 function isSuccessor(pod: Pod, other: Pod): boolean {
   const [own, others] = [pod, other].map(
     ({ metadata }) => metadata.ownerReferences?.find(({ kind }) => kind === 'ReplicaSet')?.name ?? '',

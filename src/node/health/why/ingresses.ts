@@ -1,4 +1,7 @@
-/** Explains why an Ingress leads nowhere: its class, the Services that it names, the Pods behind them. */
+/**
+ * Explains why an Ingress serves no traffic, by checking its class, the Services that it names, and the Pods behind
+ * them.
+ */
 import { isApiError } from '#src/api/api-error.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
@@ -85,7 +88,7 @@ function explainOthers(ingress: Ingress, classes: readonly IngressClass[]): Find
   return { state: 'not handled by Kontiki', waitsFor, remedy };
 }
 
-/** A Service without ready Pods. */
+/** Explains a Service that has no ready Pods. */
 export async function explainEmpty(service: Service, look: Look): Promise<Finding> {
   const selector = Object.entries(service.spec?.selector ?? {});
   const pods = await look.list<Pod>('pods', service.metadata.namespace ?? '');
@@ -101,7 +104,7 @@ export async function explainEmpty(service: Service, look: Look): Promise<Findin
   return { state: 'answers 503', waitsFor, remedy: `start Pods with the labels that the Service selects: ${labels}` };
 }
 
-/** Users of one namespace may not list them; then only the name is known. */
+/** Lists the IngressClasses. A user limited to one namespace may not list them; then only the class name is known. */
 async function classesFor(look: Look): Promise<IngressClass[]> {
   try {
     return await look.list<IngressClass>('ingressclasses', '');

@@ -1,4 +1,4 @@
-/** Finds the problems of nodes that concern a Service, an Ingress or a Pod. Pure. */
+/** Finds the node problems that affect a Service, an Ingress or a Pod. Pure. */
 import { problemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
@@ -6,7 +6,7 @@ import { problemText } from '#src/base/problems.ts';
 
 const NETWORK = ['service-rules', 'service-proxy', 'pod-network', 'pod-routes', 'network-policies', 'firewall'];
 const SERVICES = [...NETWORK, 'dns', 'conntrack', 'load-balancers', 'kernel-settings'];
-/** The parts whose problems concern objects of a kind. */
+/** For each kind, the node components whose problems affect its objects. */
 const PARTS: Readonly<Record<string, readonly string[]>> = {
   Service: SERVICES,
   Ingress: ['ingress-proxy', 'ingress-routes', 'ingress-certificates', 'pod-network', 'pod-routes'],
@@ -30,21 +30,24 @@ export interface NodeProblem extends Problem {
 
 export const isConcerned = (kind: string): boolean => kind === 'Node' || Object.hasOwn(PARTS, kind);
 
-/** Blocking problems first. */
+/** Returns the node problems that affect objects of a kind, with those that block new Pods first. */
 export const problemsConcerning = (kind: string, nodes: readonly Node[]): NodeProblem[] =>
   nodes
     .flatMap((node) => problemsOf(node).map((problem) => ({ node: node.metadata.name ?? '', ...problem })))
     .filter(({ part }) => kind === 'Node' || PARTS[kind]?.includes(part))
     .toSorted((a, b) => Number(b.blocks === 'new-pods') - Number(a.blocks === 'new-pods'));
 
-/** A line for each. */
+/** Formats each problem as one line. */
 export function problemLines(problems: readonly NodeProblem[]): string[] {
   const lines = problems.slice(0, LISTED_MAX).map((problem) => `problem on ${problem.node}: ${problemText(problem)}`);
   const more = problems.length - LISTED_MAX;
   return more > 0 ? [...lines, `${more} more problems: see 'kontiki status'`] : lines;
 }
 
-/** The verdict of `kontiki net why`, which follows from objects, held against what the nodes have observed. */
+/**
+ * Adjusts the verdict of `kontiki net why`, which is derived from objects alone, with the problems that the nodes have
+ * observed.
+ */
 export function withProblems<T extends { passes: boolean; steps: string[]; decides: string }>(
   verdict: T,
   problems: readonly NodeProblem[],

@@ -1,4 +1,4 @@
-/** Claims, volumes, nodes and namespaces; and what can be said of any kind from its conditions and finalizers. */
+/** Explains claims, volumes, Nodes and Namespaces, and any other kind from its conditions and finalizers. */
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
 import { shortagesOf } from '#src/api/evictions.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
@@ -22,7 +22,7 @@ export const OTHERS: Readonly<Record<string, Explainer>> = {
   Namespace: explainNamespace,
 };
 
-/** A replicated volume has all of its copies, or its state names what is missing and what that may cost. */
+/** Explains a replicated volume. If copies are missing, the state says which, and what data could be lost. */
 function explainCopies(volume: PersistentVolume, state: string, sources: Sources): Finding {
   const found = sources.copies?.(volume);
   if (found === undefined) return { state };
@@ -95,7 +95,9 @@ async function explainClaim(
   return { state, waitsFor: (said && inWords(said)) ?? `a volume from ${provisioner}` };
 }
 
-/** The size that is asked for is there once the file system on the volume has grown. */
+/**
+ * Explains a claim that is being expanded. It reaches the requested size once the file system on the volume has grown.
+ */
 function explainGrowth({ spec, status }: PersistentVolumeClaim, users: Pod[], look: Look): Partial<Finding> {
   const asked = spec?.resources?.requests?.['storage'];
   const there = status?.capacity?.['storage'];
@@ -151,7 +153,7 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
   const name = node.metadata.name ?? '';
   if (node.metadata.deletionTimestamp !== undefined) return await explainOther(node, look, said);
   const start = `start node ${name} again, or repair its network; if it is permanently gone, \`kubectl delete node ${name}\` reschedules its Pods`;
-  // The Node's condition changes only after its own grace time.
+  // Missing heartbeats are reported directly, because the Node's Ready condition changes only after the grace period.
   if (ready?.status === 'True' && said?.silentMs !== undefined)
     return {
       state: 'not responding',
@@ -199,7 +201,10 @@ async function explainNamespace(namespace: Namespace, look: Look, said: ActorSai
   };
 }
 
-/** For any kind: what blocks its deletion, else the first failing condition, else its controller's report. */
+/**
+ * Explains an object of any kind: what blocks its deletion, else its first failing condition, else its controller's
+ * report.
+ */
 export async function explainOther(object: KubeObject, _look: Look, said: ActorSaid | undefined): Promise<Finding> {
   const { deletionTimestamp, finalizers = [] } = object.metadata ?? {};
   if (deletionTimestamp !== undefined)
@@ -217,7 +222,7 @@ export async function explainOther(object: KubeObject, _look: Look, said: ActorS
   return { state: said?.state ?? 'OK', waitsFor };
 }
 
-/** The text of an actor's report; undefined when it waits for nothing in particular. */
+/** Returns what an actor waits for, as text; undefined if it waits for nothing in particular. */
 function inWords({ waitsFor }: ActorSaid): string | undefined {
   return waitsFor === '' || waitsFor === 'a change' ? undefined : waitsFor;
 }

@@ -18,7 +18,7 @@ const WITHOUT_IMAGE = new Set(['ImagePullBackOff', 'ErrImagePull']);
 /** Reasons that only mean "in progress". */
 const UNDER_WAY = new Set(['ContainerCreating', 'PodInitializing']);
 
-/** `said` is the report of its node's kubelet. */
+/** Explains a Pod. `said` is the report of the kubelet on the Pod's node. */
 export async function explainPod(
   pod: Pod,
   look: Look,
@@ -66,7 +66,7 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
   return { state, waitsFor: `its containers to stop, for ${grace} s at most` };
 }
 
-/** Its containers are gone with their logs, and their exit code means nothing. */
+/** Explains an evicted Pod. Its containers and their logs have been removed, and their exit codes are meaningless. */
 function explainEviction(pod: Pod): Finding {
   const { remedy } = evictionOf(pod);
   const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
@@ -120,7 +120,7 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
   for (const claimName of claimsOf(pod)) {
     const claim = await look.find('persistentvolumeclaims', claimName, namespace);
     const what = `claim ${claimName}`;
-    // Its volume is made where the Pod will run, once that is decided.
+    // The claim's volume is provisioned on the Pod's node, so only after a node has been selected.
     if (hasPlace && claim?.object.metadata?.annotations?.[SELECTED_NODE] === undefined) continue;
     if (claim === undefined) return { state, waitsFor: `${what}, which does not exist`, remedy: `create ${what}` };
     if (!isBound(claim.object as PersistentVolumeClaim)) return { state, waitsFor: what, next: claim };
@@ -137,14 +137,17 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
   const shown = placement === undefined ? undefined : await visible(placement, look);
   return {
     state,
-    // The scheduler's last condition only summarizes what it now reports for each node.
+    // The scheduler's last condition is omitted when the per-node reasons are shown, since it only summarizes them.
     waitsFor: hasPlace ? 'the scheduler to bind it' : `a node${said && !shown ? `: ${said}` : ''}`,
     remedy: hasPlace ? undefined : placement?.refused.find(({ remedy }) => remedy !== undefined)?.remedy,
     placement: shown,
   };
 }
 
-/** Finds a missing claim on devices, or its missing template. If no node has the devices, the scheduler reports it. */
+/**
+ * Finds a missing ResourceClaim or ResourceClaimTemplate of a Pod. If no node has the devices, the scheduler reports
+ * that itself.
+ */
 async function missingClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {
   const { namespace = '' } = pod.metadata;
   const templates = new Map(
@@ -173,7 +176,7 @@ async function missingClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'
   return undefined;
 }
 
-/** A user who may not list nodes learns how many there are, but not which. */
+/** Hides node names from a user who may not list Nodes; such a user sees only their number. */
 async function visible(placement: Placement, look: Look): Promise<Placement> {
   try {
     await look.list('nodes', '');
@@ -188,8 +191,8 @@ async function visible(placement: Placement, look: Look): Promise<Placement> {
 }
 
 /**
- * Returns the Pod's node if it is not ready, which explains why nothing happens. A user who may not see nodes learns about the
- * Pod alone.
+ * Returns the Pod's Node if it is not ready, which explains why the Pod makes no progress. A user who may not read
+ * Nodes gets an explanation of the Pod alone.
  */
 async function silentNode(name: string, look: Look) {
   const node = await look.find('nodes', name, '').catch(() => undefined);
@@ -197,7 +200,7 @@ async function silentNode(name: string, look: Look) {
   return node === undefined || isConditionTrue(conditions, 'Ready') ? undefined : node;
 }
 
-/** The first container that does not run as it should; init containers go first. */
+/** Explains the first container that is not running properly, checking init containers first. */
 function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | undefined {
   const inits = (status?.initContainerStatuses ?? []).filter(
     ({ state, ready }) => !ready && state?.running === undefined,
@@ -224,7 +227,7 @@ function troubleOf({ metadata, spec, status }: Pod): Omit<Finding, 'state'> | un
   return unready === undefined ? undefined : explainUnready(unready);
 }
 
-/** A pull that fails while a pull Secret of the Pod is missing, or holds no login. */
+/** Explains an image pull that fails while one of the Pod's pull Secrets is missing or holds no credentials. */
 async function pullSecretTrouble(
   pod: Pod,
   { waitsFor }: Omit<Finding, 'state'>,

@@ -1,4 +1,4 @@
-/** An explanation for users: from the object to the cause, then what helps. */
+/** Formats an explanation for users: the chain from the object to the cause, then the suggested fix. */
 import { linkStateText, transitionText } from '#src/base/state-texts.ts';
 import type { Explanation, Link, Placement, Step } from './read-objects.ts';
 import { problemLines } from './node-problems.ts';

@@ -1,4 +1,4 @@
-/** Reads the objects for an explanation, with the rights of the user who asks. */
+/** Reads the objects for an explanation, with the permissions of the requesting user. */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -7,7 +7,7 @@ import { EVENTS, type ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import type { NodeProblem } from './node-problems.ts';
 
-/** The scheduler's explanation why a Pod is, or is not, placed. */
+/** The scheduler's explanation of why a Pod is or is not scheduled. */
 export interface Placement {
   fits: readonly { node: string; score: number; parts: Record<string, number> }[];
   refused: readonly { reason: string; nodes: readonly string[]; remedy?: string }[];
@@ -18,7 +18,9 @@ export interface Step {
   event: string;
   from: string;
   to: string;
-  /** The machine's names of the states, where `from` and `to` are those of an earlier release. */
+  /**
+   * The states' names in the state machine, for cases where `from` and `to` have the names used by an earlier release.
+   */
   lifecycleFrom?: string;
   lifecycleTo?: string;
   cause?: string;
@@ -36,26 +38,29 @@ const EVENTS_MAX = 500;
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectaccessreviews' };
 
 export interface Look {
-  /** The kind by any name that kubectl takes: pods, pod, po, deployments.apps. @throws ApiError 400. */
+  /** Resolves a kind from any name that kubectl accepts: pods, pod, po, deployments.apps. @throws ApiError 400. */
   kind(type: string): Kind;
-  /** @throws ApiError 404, 403. */
+  /** Reads an object. @throws ApiError 404, 403. */
   get(kind: Kind, name: string, namespace: string): Promise<KubeObject>;
   /** Finds an object; undefined when there is none. @throws ApiError 403. */
   find(type: string, name: string, namespace: string): Promise<Named | undefined>;
   /** All objects of a type in a namespace. @throws ApiError 403. */
   list<T extends KubeObject>(type: string, namespace: string): Promise<T[]>;
-  /** The objects among them that this object controls or owns. @throws ApiError 403. */
+  /** Lists the objects of a type that `owner` controls or owns. @throws ApiError 403. */
   owned<T extends KubeObject>(type: string, owner: KubeObject): Promise<T[]>;
   named(type: string, object: KubeObject): Named;
   /** Returns true if the user may read this object, and so know its name. */
   mayGet(object: { group: string; resource: string; namespace?: string; name: string }): Promise<boolean>;
-  /** The newest warning about the object, of this reason if one is given; undefined if there is none, or the user may not read Events. */
+  /**
+   * Returns the newest warning Event about the object, optionally with a given reason; undefined if there is none, or
+   * the user may not read Events.
+   */
   warning(object: KubeObject, reason?: string): Promise<string | undefined>;
 }
 
 export function createLook(client: Client): Look {
   const scope = (kind: Kind, namespace: string) => (kind.namespaced ? { namespace } : {});
-  /** The answers by object, since many transitions name the same one. */
+  /** Caches the access review for each object, since many transitions name the same one. */
   const answers = new Map<string, Promise<boolean>>();
   const look: Look = {
     kind(type) {
@@ -125,34 +130,37 @@ async function reviewed(client: Client, resourceAttributes: object): Promise<boo
     const { status } = (await client.create(REVIEWS, object)) as { status?: { allowed?: boolean } };
     return status?.allowed === true;
   } catch (error) {
-    // An anonymous user may not even ask.
+    // An anonymous user may not even create an access review.
     if (isApiError(error)) return false;
     throw error;
   }
 }
 
 export interface Link {
-  /** The cluster of the federation that it is in; absent: this one. */
+  /** The federation cluster that the object is in; absent for this cluster. */
   cluster?: string;
   kind: string;
   namespace?: string;
   name: string;
   state: string;
   waitsFor?: string;
-  /** The state of its machine (docs/reference/lifecycles.md); absent: nothing is at work on it, or its node does not answer. */
+  /**
+   * The state of the object's state machine (docs/reference/lifecycles.md); absent if no actor manages the object, or
+   * its node does not respond.
+   */
   actor?: { state: string; waitsFor: string; lifecycleState?: string; guards?: string[]; actions?: string[] };
-  /** The last changes of its state, oldest first. */
+  /** The object's most recent state transitions, oldest first. */
   transitions: readonly Step[];
-  /** The answers of the nodes, for a Pod without one. */
+  /** For an unscheduled Pod: the scheduler's result for each node. */
   placement?: Placement;
-  /** The newest warning about it. */
+  /** The newest warning Event about the object. */
   warning?: string;
 }
 
 export interface Explanation {
-  /** The objects from the one that was asked for to the one that is the cause. */
+  /** The chain of objects from the requested one to the one that is the cause. */
   chain: Link[];
-  /** What nodes have observed that concerns these objects; absent: nothing, or the user may not read Nodes. */
+  /** The node problems that affect these objects; absent if there are none, or the user may not read Nodes. */
   problems?: NodeProblem[];
   /** The remedy, in one sentence. */
   remedy?: string;

@@ -1,4 +1,4 @@
-/** Snapshots of volumes: what they wait for at their claim, their content or their driver. */
+/** Explains volume snapshots: whether they are waiting for their claim, their VolumeSnapshotContent or their driver. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { CSINode, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import {
@@ -49,7 +49,8 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Fi
     if (!isBound(claim.object as PersistentVolumeClaim))
       return { state, waitsFor: `claim ${claimName} to be bound`, next: claim };
   }
-  // The error of a content that is for it is the content's own.
+  // If the VolumeSnapshotContent belongs to this snapshot, the chain continues there, and any error is explained for
+  // the content.
   if (content !== undefined && belongTogether(snapshot, content))
     return { state, waitsFor: `its content ${content.metadata.name} to be ready`, next: found };
   return { state, waitsFor: status?.error?.message ?? 'the snapshot controller' };
@@ -73,7 +74,7 @@ async function explainContent({ metadata, spec, status }: VolumeSnapshotContent,
   return { state, waitsFor: status?.error?.message ?? `the driver ${driver} to ${work} the snapshot` };
 }
 
-/** A claim whose volume is to have the content of another object, which is not ready; undefined if it waits for something else. */
+/** Explains a claim whose data source is not ready. Returns undefined if the claim is waiting for something else. */
 export async function explainSource(claim: PersistentVolumeClaim, look: Look): Promise<Finding | undefined> {
   const source = claimSourceOf(claim);
   const state = claim.status?.phase ?? 'Pending';
@@ -83,7 +84,7 @@ export async function explainSource(claim: PersistentVolumeClaim, look: Look): P
   const isOfClaim = source.kind === 'claim';
   const type = isOfClaim ? 'persistentvolumeclaims' : SNAPSHOTS;
   const found = await look.find(type, source.name, claim.metadata.namespace ?? '').catch((error: unknown) => {
-    // The definitions of snapshots were taken away.
+    // The CustomResourceDefinitions for snapshots have been removed.
     if (isApiError(error, 'BadRequest')) return undefined;
     throw error;
   });

@@ -1,8 +1,9 @@
 /**
- * Explains how an external request for a URL is routed: the matching rule, those that were skipped, its handling, and the
- * Pods behind it. Pure; it uses the proxies' own table and matcher, so it says what they do.
- * Read next: src/network/ingress/entry-points.ts (where clients connect), certificates.ts (the certificate that a client
- * gets).
+ * Explains how an external request for a URL is routed: the matching rule, the rules that were skipped, the request's
+ * handling, and the Pods behind it. Pure. It uses the proxies' own routing table and matcher, so the explanation
+ * matches their behavior.
+ * Read next: src/network/ingress/entry-points.ts (where clients connect), certificates.ts (the certificate that a
+ * client gets).
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -20,9 +21,9 @@ export interface UrlFacts {
   services: readonly Service[];
   pods: readonly Pod[];
   ways: readonly Way[];
-  /** What is wrong with the objects that routes are made of, by `KIND NAMESPACE/NAME`. */
+  /** The problems of the objects that routes are built from, keyed by `KIND NAMESPACE/NAME`. */
   problems: Readonly<Record<string, readonly string[]>>;
-  /** Objects for the host that are not served here, with the reason. */
+  /** The objects for this host name that Kontiki does not serve, each with the reason. */
   leftOut: readonly string[];
   describe: (certificatePem: string) => Described | undefined;
   nowMs: number;
@@ -30,20 +31,20 @@ export interface UrlFacts {
 
 export interface UrlVerdict {
   passes: boolean;
-  /** From the client to the Pods, a sentence each. */
+  /** The steps from the client to the Pods, one sentence each. */
   steps: string[];
-  /** What the answer depends on, in a few words. */
+  /** The deciding factor for the result, in a few words. */
   decides: string;
 }
 
-/** Rules, or Pods, that one step lists. */
+/** The maximum number of rules or Pods that one step lists. */
 const LISTED_MAX = 5;
 
-/** The proxies at one or several ways with the same table, and what they do with the request. */
+/** One or more entry points that share the same routes, and how their proxies handle the request. */
 interface Door {
   ways: readonly Way[];
   place: Place;
-  /** The TLS connection is forwarded unopened. */
+  /** Whether the TLS connection is passed through without being decrypted. */
   isClosed: boolean;
 }
 
@@ -89,19 +90,19 @@ export function explainUrl(url: URL, facts: UrlFacts): UrlVerdict {
 
 const portOf = ({ port, protocol }: URL): number => Number(port || (protocol === 'https:' ? 443 : 80));
 
-/** Returns the ways by which a client with this URL can come in, or why there are none. */
+/** Returns the entry points that a client with this URL can reach, or the reason why there are none. */
 function waysFor(url: URL, all: readonly Way[]): readonly Way[] | string {
   if (all.length === 0) return 'no node accepts external traffic: no Ingress or Gateway is served here';
   const port = portOf(url);
   const isSecure = url.protocol === 'https:';
-  // An address in the URL may be one of the proxies'; a name may lead to any of them.
+  // An IP address in the URL may select one of the proxies; a host name may resolve to any of them.
   const named = all.filter(({ at }) => at.startsWith(`${url.hostname}:`));
   const ways = named.length > 0 ? named : all;
   const exact = ways.filter((way) => way.port === port);
   const fitting = exact.filter((way) => way.isSecure === isSecure);
   if (fitting.length > 0) return fitting;
   if (exact.length > 0) return `port ${port} speaks ${isSecure ? 'HTTP without TLS' : 'TLS'}`;
-  // Nodes that may not open the usual ports have others.
+  // Nodes that may not open ports 80 and 443 use other ports for Ingresses.
   const usual = url.port === '' ? ways.filter((way) => way.isForIngresses && way.isSecure === isSecure) : [];
   return usual.length > 0 ? usual : `no proxy listens at port ${port}`;
 }
@@ -147,7 +148,10 @@ function fits(url: URL, route: Route): boolean {
   return found !== undefined && 'route' in found;
 }
 
-/** Rules that would match the URL without the first one, or if the request had more headers or parameters. */
+/**
+ * Describes the rules that would match the URL if the chosen rule did not exist, or if the request had more headers or
+ * parameters.
+ */
 function passedOver(url: URL, chosen: Route, routes: readonly Route[]): string[] {
   const lines = routes.flatMap((route) => {
     if (route === chosen) return [];
@@ -189,7 +193,7 @@ function some(all: readonly string[]): string {
   return `${all.slice(0, LISTED_MAX).join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
 }
 
-/** `id`: `NAMESPACE/SERVICE:PORT/PROTOCOL`. */
+/** Explains a backend pool. `id` is `NAMESPACE/SERVICE:PORT/PROTOCOL`. */
 function explainPool(id: string, weight: number, facts: UrlFacts): { steps: string[]; trouble?: string } {
   if (id === '') return { steps: [], trouble: '500: a backend of the rule cannot be used' };
   const [, namespace = '', name = ''] = /^([^/]+)\/([^:]+):/.exec(id) ?? [];

@@ -1,8 +1,9 @@
 /**
- * `kontiki why`: follows what an object waits for, and what that waits for, to the cause, and suggests a remedy.
- * Owns: the chain. All reads use the rights of the user who asks.
- * Imports: std, api, registry's Client. The facts of controllers, scheduler and kubelets come in through `Sources`.
- * Read next: pods.ts, workloads.ts and other-kinds.ts (the reasons of each kind to wait), finding.ts (the text for users).
+ * `kontiki why`: follows the chain of what an object is waiting for down to the cause, and suggests a remedy.
+ * Owns: the chain. All reads use the permissions of the requesting user.
+ * Imports: std, api, registry's Client. Information from controllers, the scheduler and kubelets comes in through
+ * `Sources`.
+ * Read next: pods.ts, workloads.ts and other-kinds.ts (why each kind waits), finding.ts (the text for users).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { asHere } from '#src/api/local-share.ts';
@@ -23,16 +24,19 @@ import { WORKLOADS } from './workloads.ts';
 export type { ActorSaid, Sources } from './finding.ts';
 export type { Placement } from './read-objects.ts';
 
-/** Custom resources by group. */
+/** The explainers for custom resources, keyed by API group and kind. */
 const CUSTOM: Readonly<Record<string, Readonly<Record<string, Explainer>>>> = {
   [GROUP]: GATEWAYS,
   [SNAPSHOT_GROUP]: SNAPSHOT_KINDS,
 };
 
-/** A Deployment is three steps from a StorageClass; more would be a ring of owners. */
+/**
+ * The maximum length of the chain. A Deployment is three steps from a StorageClass, so a much longer chain would be a
+ * cycle of owners.
+ */
 const STEPS_MAX = 8;
 
-/** @throws ApiError 400 for a type that there is not, 404, 403. */
+/** Explains what an object is waiting for. @throws ApiError 400 for an unknown type, 404, 403. */
 export async function explain(
   sources: Sources,
   asked: { type: string; namespace: string; name: string },
@@ -57,13 +61,16 @@ export async function explain(
   }
   const problems = await problemsFor(last, look);
   const end = chain.at(-1);
-  // The objects say what should be; the nodes have tried it.
+  // Even if the objects look healthy, a node may have observed a real failure, so the state mentions it.
   if (end !== undefined && end.waitsFor === undefined && problems.length > 0)
     end.state = `${end.state}, but ${last.kind.kind === 'Node' ? 'it has' : 'a node reports'} a problem`;
   return { chain, ...(problems.length === 0 ? {} : { problems }), ...(remedy === undefined ? {} : { remedy }) };
 }
 
-/** A Pod depends on its own node, or on all while it has none; a Service or an Ingress depends on all. */
+/**
+ * Returns the node problems that affect an object. A Pod depends on its own node, or on all nodes while it is
+ * unscheduled; a Service or an Ingress depends on all nodes.
+ */
 async function problemsFor({ kind, object }: Named, look: Look): Promise<NodeProblem[]> {
   if (kind.custom !== undefined || !isConcerned(kind.kind)) return [];
   if (kind.kind === 'Node') return problemsConcerning('Node', [object as Node]);
@@ -84,7 +91,8 @@ async function linkOf(named: Named, sources: Sources, look: Look): Promise<{ lin
   const node = (object as Pod).spec?.nodeName;
   let said: ActorSaid | undefined;
   if (isPod && node) said = await sources.kubelet(node, object.metadata?.uid ?? '');
-  // A custom kind may also be called Deployment, and its user may not see the built-in one.
+  // Controllers are queried only for built-in kinds: a custom kind may also be called Deployment, and its user may not
+  // be allowed to see the built-in one.
   else if (!isPod && kind.custom === undefined) said = await sources.controller({ kind: kind.kind, namespace, name });
   const finding = await findingOf(named, look, said, sources);
   const isWaiting = finding.waitsFor !== undefined;
@@ -137,7 +145,8 @@ async function findingOf(
 }
 
 /**
- * The steps without causes that the user may not read, or that a node of an earlier release reported without the object's name.
+ * Returns the transitions, removing each cause that the user may not read or that a node of an earlier release reported
+ * without the object's name.
  */
 async function visibleSteps(steps: readonly Step[], look: Look): Promise<Step[]> {
   return await Promise.all(
@@ -147,7 +156,10 @@ async function visibleSteps(steps: readonly Step[], look: Look): Promise<Step[]>
   );
 }
 
-/** "Error: ImagePullBackOff" is no news beside the same with its reason. */
+/**
+ * Whether `waitsFor` already contains the warning. For example, "Error: ImagePullBackOff" adds nothing to the same text
+ * with its reason.
+ */
 function mentions(waitsFor: string | undefined, warning: string): boolean {
   return waitsFor?.includes(warning.replace(/^Error: /, '')) === true;
 }

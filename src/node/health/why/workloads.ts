@@ -1,4 +1,4 @@
-/** Explains workloads: which of their Pods is behind, or why there are fewer than there should be. */
+/** Explains workloads: which of their Pods is lagging, or why there are fewer Pods than desired. */
 import { isApiError } from '#src/api/api-error.ts';
 import { evictedText, evictionsOf } from '#src/api/evictions.ts';
 import { findCondition, isConditionTrue, type ConditionLike, type KubeObject } from '#src/api/object.ts';
@@ -41,7 +41,7 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
   const revision = ({ metadata: { annotations } }: ReplicaSet) => Number(annotations?.[REVISION_ANNOTATION] ?? 0);
   const newest = sets.toSorted((a, b) => revision(b) - revision(a))[0];
   const isNewReady = newest !== undefined && (newest.status?.availableReplicas ?? 0) >= (newest.spec?.replicas ?? 0);
-  // Once the new Pods are there, old Pods that do not end may hold up the rollout.
+  // Once the new Pods are available, old Pods that do not terminate may be holding up the rollout.
   const behind = isNewReady
     ? (sets.find((set) => set !== newest && (set.status?.replicas ?? 0) > 0) ?? newest)
     : newest;
@@ -53,12 +53,12 @@ async function explainDeployment(deployment: Deployment, look: Look, said: Actor
   };
 }
 
-/** Explains a workload that makes Pods and counts them. */
+/** Explains a workload that maintains a number of Pods. */
 async function explainSet(set: Workload, look: Look, said: ActorSaid | undefined): Promise<Finding> {
   const failure = findCondition(set.status?.conditions, 'ReplicaFailure');
   if (failure?.status === 'True') return refused(said, failure.message);
   const all = await look.owned<Pod>('pods', set);
-  // A Pod that has ended is replaced, and never becomes ready.
+  // Finished Pods are ignored, since they are replaced and never become ready.
   const pods = all.filter((pod) => !hasEnded(pod));
   return withEvictions(await explainCount(set, pods, { look, said }), all);
 }
@@ -86,7 +86,10 @@ async function explainCount(
   return { state: restless(said) ?? 'scaling', waitsFor: `${wanted - pods.length} more Pods to be created` };
 }
 
-/** Adds the most frequent cause of evictions. Where the finding leads on to a Pod, the remedy of that one counts. */
+/**
+ * Adds the most frequent cause of evictions to a finding. If the finding continues to a Pod, that Pod's remedy takes
+ * precedence.
+ */
 function withEvictions(finding: Finding, pods: readonly Pod[]): Finding {
   const [first] = evictionsOf(pods);
   if (first === undefined) return finding;
@@ -94,7 +97,7 @@ function withEvictions(finding: Finding, pods: readonly Pod[]): Finding {
   return { ...finding, state, remedy: finding.remedy ?? first.remedy };
 }
 
-/** The Pods of all ReplicaSets of a Deployment; none for a user who may not list them. */
+/** Returns the Pods of all ReplicaSets of a Deployment, or none if the user may not list them. */
 async function podsOf(deployment: Deployment, look: Look): Promise<Pod[]> {
   try {
     const sets = new Set((await look.owned('replicasets.apps', deployment)).map(({ metadata }) => metadata?.uid));
@@ -123,7 +126,7 @@ async function explainJob(job: Job, look: Look, said: ActorSaid | undefined): Pr
   const place = `job/${job.metadata.name ?? ''} -n ${job.metadata.namespace ?? ''}`;
   if (isConditionTrue(conditions, 'Complete')) return { state: 'complete' };
   if (failed?.status === 'True') {
-    const pods = await look.owned<Pod>('pods', job).catch(() => []); // The user may see the Job alone.
+    const pods = await look.owned<Pod>('pods', job).catch(() => []); // The user may be allowed to read the Job but not its Pods.
     const finding = withEvictions({ state: `failed: ${failed.message ?? failed.reason ?? ''}` }, pods);
     return { ...finding, remedy: finding.remedy ?? `\`kubectl logs ${place}\` shows its logs` };
   }
@@ -154,7 +157,10 @@ async function explainCronJob(cronJob: CronJob, look: Look, said: ActorSaid | un
   };
 }
 
-/** A problem of the Pods comes first: the cluster IP and node ports work without a load balancer. */
+/**
+ * Explains a Service. Problems with its Pods are reported first, because the cluster IP and node ports work without a
+ * load balancer.
+ */
 async function explainService(service: Service, look: Look, said: ActorSaid | undefined): Promise<Finding> {
   const finding = await explainEndpoints(service, look, said);
   const { spec, status, metadata } = service;
@@ -178,7 +184,7 @@ async function explainEndpoints(
   const selected = (await look.list<Pod>('pods', metadata.namespace ?? '')).filter(({ metadata: { labels } }) =>
     selector.every(([key, value]) => labels?.[key] === value),
   );
-  // Pods that have ended count only when there are no others: then they are the cause.
+  // Finished Pods count only if there are no others, in which case they are the cause.
   const pods = selected.every(hasEnded) ? selected : selected.filter((pod) => !hasEnded(pod));
   const text = selector.map(([key, value]) => `${key}=${value}`).join(',');
   if (pods.length === 0) {
@@ -197,7 +203,7 @@ async function explainEndpoints(
   return { state: 'without ready Pods', waitsFor: 'one of its Pods to become ready', next: behindOf(pods, look)?.next };
 }
 
-/** A number is one of every Pod. */
+/** Whether a Pod has the Service's target port. A numeric target port matches every Pod. */
 function hasTarget({ spec }: Pod, { targetPort, protocol = 'TCP' }: ServicePort): boolean {
   if (typeof targetPort !== 'string') return true;
   const sidecars = (spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
@@ -205,7 +211,7 @@ function hasTarget({ spec }: Pod, { targetPort, protocol = 'TCP' }: ServicePort)
   return ports.some((port) => port.name === targetPort && (port.protocol ?? 'TCP') === protocol);
 }
 
-/** The state of an actor that still has work to do. The copy of the object may be newer than the report. */
+/** Returns an actor's state if it still has work to do. The copy of the object may be newer than the report. */
 function restless(said: ActorSaid | undefined): string | undefined {
   return said === undefined || AT_REST.has(said.state) ? undefined : said.state;
 }
