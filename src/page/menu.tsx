@@ -63,14 +63,14 @@ const GROUPS: readonly { title: string; entries: readonly Entry[] }[] = [
   },
 ];
 
-/** Views of one namespace, or of all. */
+/** The views that show one namespace or all namespaces. */
 const PLACED = ['helm', 'logs', 'network', 'storage', 'time'];
 
 export function Menu(props: { find: () => void; toggle: () => void; isOpen: boolean }): JSX.Element {
   const { find, toggle, isOpen } = props;
   const { view, parts, query } = useStore(route);
   const hasLogs = useStore(searchesLogs);
-  // A question about rights names a namespace, which nobody has chosen for the other views.
+  // The namespace in the access view belongs to its query, so it is not carried over to the other views.
   const ns = view === 'access' ? undefined : query['ns'];
   const isHere = (entry: Entry): boolean =>
     entry.view === undefined

@@ -1,8 +1,9 @@
 /**
- * The dashboard: a program for browsers. It is a client of the API like any other, and has the rights of its user.
- * Owns: everything that users see at /ui. Text from objects never becomes markup.
- * Imports: preact; the types of the node's answers (../peer-link.ts). The editor and the terminal are loaded when they are needed.
- * Read next: route.ts (the views), cluster/ (requests to the cluster), styles/ (colours and sizes).
+ * The dashboard, which runs in the browser. It is an API client like any other, with the permissions of its user.
+ * Owns: everything that users see at /ui. Text from objects is never interpreted as markup.
+ * Imports: preact; the types of the node's responses (../peer-link.ts). The editor and the terminal are loaded on
+ * demand.
+ * Read next: route.ts (the views), cluster/ (requests to the cluster), styles/ (colors and sizes).
  */
 import '@xterm/xterm/css/xterm.css';
 import 'uplot/dist/uPlot.min.css';
@@ -58,7 +59,7 @@ function Shell(): JSX.Element | null {
   );
 }
 
-/** The page needs these answers, so this repeats the request until a node answers. */
+/** Repeats a request until a node responds, because the page cannot work without the result. */
 async function untilThere(read: () => Promise<void>, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     try {
@@ -120,7 +121,9 @@ function Frame(): JSX.Element {
   );
 }
 
-/** The address selects the view, so this link must not change it: it only moves the focus. */
+/**
+ * Handles the skip link. The URL fragment selects the view, so the link must not change it and only moves the focus.
+ */
 function skip(event: Event): void {
   event.preventDefault();
   document.querySelector<HTMLElement>('main')?.focus();
@@ -189,7 +192,7 @@ const LATER: Readonly<Record<string, () => Promise<ComponentType<object>>>> = {
   time: async () => (await import('./time/time.tsx')).TimeView,
 };
 
-/** Shows the view that the address names. */
+/** Shows the view that the URL names. */
 function View(): JSX.Element {
   const { view, parts } = useStore(route);
   const [group, resource = '', namespace, name = '', tab = ''] = parts;
@@ -212,7 +215,7 @@ function View(): JSX.Element {
   return <NoSuchPage />;
 }
 
-/** The address may name a kind that was added after this page was loaded. */
+/** Shows "not found" and reloads the kinds, since the URL may name a kind that was added after this page was loaded. */
 function NoSuchPage(): JSX.Element {
   useEffect(() => void readKinds().catch(() => undefined), []);
   return (
@@ -232,7 +235,7 @@ function KindsView(): JSX.Element {
     ({ verbs, kind, resource, group }) =>
       verbs.includes('list') && `${kind} ${resource} ${group}`.toLowerCase().includes(word),
   );
-  // Those that users have added come first: the menu has most of the others.
+  // Kinds that users have added come first, because the menu already has most of the others.
   const isAdded = ({ group }: Kind): boolean => group.includes('.') && !group.endsWith('.k8s.io');
   const groups = Map.groupBy(
     shown.toSorted((a, b) => Number(isAdded(b)) - Number(isAdded(a))),
@@ -290,11 +293,11 @@ function SignIn(): JSX.Element {
   );
 }
 
-/** `isBeside`: in another tab, since this one has what the user has typed. */
+/** The OIDC sign-in link. With `isBeside` it opens in another tab, to preserve what the user has typed in this one. */
 function CompanyLogin({ isBeside = false }: { isBeside?: boolean }): JSX.Element | null {
   const [issuer, setIssuer] = useState<string>();
   useEffect(() => {
-    // Without an answer the other ways are left.
+    // If the request fails, the other sign-in methods remain available.
     companyLogin().then(setIssuer, () => undefined);
   }, []);
   if (issuer === undefined) return null;
@@ -353,7 +356,10 @@ function TokenForm({ label = 'Or with a token' }: { label?: string }): JSX.Eleme
   );
 }
 
-/** The browser copies the session only to a tab that a script opens, not to one that a link opens. */
+/**
+ * Opens a link in a new tab by script, because the browser copies the session only to a tab that a script opens, not to
+ * one that a link opens.
+ */
 function openBeside(event: MouseEvent): void {
   const link = (event.target as Element | null)?.closest?.('a[href^="#"]');
   const isBeside = event.button === 1 || ((event.ctrlKey || event.metaKey) && event.button === 0);

@@ -1,4 +1,4 @@
-/** The sign of the project: a raft with its sail. */
+/** The project's logo: a raft with its sail. */
 import type { JSX } from 'preact';
 
 export function Raft(): JSX.Element {

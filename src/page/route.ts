@@ -1,4 +1,7 @@
-/** The addresses of the page's views. They are behind the #, so that users can send each other a link to what they see. */
+/**
+ * The URLs of the page's views. They are in the fragment (after the #), so that users can share a link to what they
+ * see.
+ */
 import { Store } from './parts/store.ts';
 
 export interface Route {
@@ -11,7 +14,10 @@ export interface Route {
 const CLUSTER = '-';
 const CORE = 'core';
 
-/** Another cluster that the page shows: `#/in/NAME/…` is one of the federation, `#/with/NAME/…` one whose kubeconfig is kept here. */
+/**
+ * Matches the URL prefix of another cluster: `#/in/NAME/…` is a cluster of the federation, and `#/with/NAME/…` is one
+ * whose kubeconfig is stored here.
+ */
 const OTHER = /^#\/(in|with)\/([-.a-z0-9]+)(?=\/|$)/;
 const [root = '#', way, shown] = OTHER.exec(location.hash) ?? [];
 
@@ -20,7 +26,7 @@ interface Named {
   by: 'federation' | 'kubeconfig';
 }
 
-/** The path before those of a cluster's API. */
+/** Returns the path prefix of a cluster's API. */
 export const apiRootOf = (cluster: Named | undefined): string =>
   cluster === undefined
     ? ''
@@ -28,7 +34,7 @@ export const apiRootOf = (cluster: Named | undefined): string =>
       ? `/apis/cluster.karmada.io/v1alpha1/clusters/${cluster.name}/proxy`
       : `/ui/clusters/${cluster.name}`;
 
-/** The name of the cluster that the page shows; undefined: the one that serves it. */
+/** The name of the cluster that the page shows; undefined for the cluster that serves the page. */
 export const otherCluster = shown;
 export const apiRoot = apiRootOf(
   shown === undefined ? undefined : { name: shown, by: way === 'in' ? 'federation' : 'kubeconfig' },
@@ -50,17 +56,17 @@ function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    // A person typed an invalid escape; the text is used as it is.
+    // The user typed an invalid escape, so the text is used as it is.
     return text;
   }
 }
 
-/** The start of an address that signs the user in; it names no view. */
+/** The fragment prefix of a sign-in URL, which names no view. */
 export const LOGIN = '#login=';
 
 export const route = new Store<Route>(parse(location.hash.startsWith(LOGIN) ? '' : location.hash));
 addEventListener('hashchange', () => {
-  // Everything that the page has read belongs to one cluster.
+  // The page reloads when the cluster changes, because everything that it has loaded belongs to one cluster.
   if ((OTHER.exec(location.hash)?.[0] ?? '#') === root) route.set(parse(location.hash));
   else location.reload();
 });
@@ -78,7 +84,7 @@ const withQuery = (path: string, query: Record<string, string | undefined>): str
   return given.length === 0 ? path : `${path}?${new URLSearchParams(given).toString()}`;
 };
 
-/** `view` may name a part of a view: 'network/policies'. */
+/** Returns the link to a view. `view` may include a tab: 'network/policies'. */
 export const viewHref = (view: string, query: Record<string, string | undefined> = {}): string =>
   withQuery(`${root}/${view}`, query);
 

@@ -1,4 +1,4 @@
-/** Answers who may do something, and what a subject may do, from the roles and bindings that the user may read. */
+/** Shows who may do something, and what a subject may do, based on the roles and bindings that the user may read. */
 import type { JSX } from 'preact';
 import { Notice } from '../parts/notice.tsx';
 import { useStore } from '../parts/store.ts';
@@ -21,13 +21,16 @@ import { GiveRights } from './give.tsx';
 import { kindOf, kinds } from '../cluster/kinds.ts';
 import { Table, type Column } from '../parts/table.tsx';
 
-/** How the address of the page names a user, a group or a ServiceAccount. */
+/** The kinds of subject, as the page's URL names them. */
 const SUBJECT_KINDS = ['User', 'Group', 'ServiceAccount'] as const;
 
 const subjectHref = ({ kind, namespace, name }: Named): string =>
   viewHref('access/of', { kind, name: kind === 'ServiceAccount' ? `${namespace}/${name}` : name });
 
-/** A ServiceAccount is named NAMESPACE/NAME; in `default` if there is no namespace. */
+/**
+ * Reads the subject from the URL's query. A ServiceAccount is named NAMESPACE/NAME, and is in `default` if no namespace
+ * is given.
+ */
 function subjectIn({ kind = 'User', name = '' }: Readonly<Record<string, string>>): Named {
   if (kind !== 'ServiceAccount') return { kind, name };
   const [namespace = '', own] = name.split('/', 2);
@@ -36,7 +39,7 @@ function subjectIn({ kind = 'User', name = '' }: Readonly<Record<string, string>
 
 const MASTERS = 'system:masters';
 
-/** What may a subject do? Each rule with the binding and the role that give it. */
+/** Shows what a subject may do: each rule with the binding and the role that grant it. */
 function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => void }): JSX.Element {
   const { query } = useStore(route);
   const { kind = 'User', name = '', groups = '', ns = '' } = query;
@@ -74,7 +77,7 @@ function RightsOf({ roles, again }: { roles: Roles | undefined; again: () => voi
 
 const KNOWN_MAX = 60;
 
-/** Those that bindings name, without the parts of the cluster itself. */
+/** Lists the subjects that bindings name, except the cluster's own components. */
 function Known({ roles }: { roles: Roles | undefined }): JSX.Element {
   const all = (roles?.bindings ?? [])
     .flatMap(({ metadata, subjects = [] }) =>
@@ -171,7 +174,7 @@ function SubjectForm({ roles }: { roles: Roles | undefined }): JSX.Element {
 
 interface RightRule {
   right: Right;
-  /** Absent: nobody may read the role. */
+  /** The rule; undefined if the role could not be read. */
   rule: Rule | undefined;
 }
 
@@ -225,10 +228,13 @@ function By({ right: { binding, role, group } }: { right: Right }): JSX.Element 
 }
 
 const VERBS = ['read', 'get', 'list', 'watch', 'create', 'update', 'patch', 'delete', 'deletecollection'];
-/** Verbs on an object with a name. */
+/** The verbs that apply to a single named object. */
 const ONE_BY_ONE = ['read', 'get', 'update', 'patch', 'delete'];
 
-/** Who may do this? Users, groups and ServiceAccounts, each with the binding and the role that give the right. */
+/**
+ * Shows who may do something: users, groups and ServiceAccounts, each with the binding and the role that grant the
+ * permission.
+ */
 function WhoMay({ roles }: { roles: Roles | undefined }): JSX.Element {
   const { query } = useStore(route);
   const { verb = 'read', resource = 'secrets', group = '', ns = '', name = '' } = query;

@@ -9,7 +9,7 @@ import { Later } from '../parts/lazy.tsx';
 import { useStore } from '../parts/store.ts';
 import type { Named, Roles } from './who-may.ts';
 
-/** The user-facing roles that every cluster has, in the words of what they allow. */
+/** The user-facing roles that every cluster has, each with a description of what it allows. */
 const USUAL = [
   { role: 'view', title: 'view everything except Secrets' },
   { role: 'edit', title: 'create and edit workloads' },

@@ -1,4 +1,6 @@
-/** The roles and bindings that the user may read: of all namespaces, or else of the chosen one. */
+/**
+ * Loads the roles and bindings that the user may read: from all namespaces if allowed, otherwise from the selected one.
+ */
 import { useEffect, useState } from 'preact/hooks';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import type { Roles } from './who-may.ts';
@@ -10,7 +12,7 @@ export interface ReadRoles {
   problem: string;
 }
 
-/** `count`: another one reads them again. */
+/** A hook that loads the roles and bindings. Changing `count` reloads them. */
 export function useRoles(namespace: string, count = 0): ReadRoles {
   const [read, setRead] = useState<ReadRoles>({ roles: undefined, problem: '' });
   useEffect(() => {

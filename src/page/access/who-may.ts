@@ -27,12 +27,12 @@ export interface Roles {
     roleRef: { kind: string; name: string };
     subjects?: Named[];
   }[];
-  /** The resources that the user may not read, or not in all namespaces. */
+  /** The RBAC resources that the user may not read, or not in all namespaces. */
   hidden?: readonly string[];
 }
 
 export interface Question {
-  /** A verb of Kubernetes, or 'read' for those by which the content can be seen. */
+  /** A Kubernetes verb, or 'read' for any verb that reveals an object's content. */
   verb: string;
   group: string;
   /** The resource with its subresource: pods/log. */
@@ -41,7 +41,10 @@ export interface Question {
   namespace: string;
   /** The name of the object; '' means any. */
   name: string;
-  /** Its objects are in no namespace, so that a RoleBinding gives no right on them. A Namespace is in itself. */
+  /**
+   * Whether the resource is cluster-scoped, so that a RoleBinding grants nothing on it. A Namespace counts as being
+   * inside itself.
+   */
   isEverywhere?: boolean;
 }
 
@@ -49,15 +52,18 @@ export interface Grant {
   subject: Named;
   binding: Named;
   role: Named;
-  /** The verbs by which it lets read, if `get` is not among them. */
+  /** The verbs through which the subject can read, set if `get` is not among them. */
   only?: readonly string[];
-  /** The user may not read this role, so that it may give this right or not. */
+  /** Set if the user may not read the role, so it is unknown whether the role grants this permission. */
   isUnsure?: true;
 }
 
-/** Lists and watches answer with whole objects. */
+/** The verbs that reveal content. Lists and watches return complete objects too. */
 const READING = ['get', 'list', 'watch'];
-/** Anyone who may create or change one of these decides what its Pods mount. */
+/**
+ * The resources and verbs that lead to Pods being created. Anyone who may create or change one of these decides what
+ * its Pods mount.
+ */
 const POD_MAKERS: readonly { group: string; resource: string; verbs: readonly string[] }[] = [
   { group: '', resource: 'pods', verbs: ['create'] },
   ...[
@@ -66,36 +72,36 @@ const POD_MAKERS: readonly { group: string; resource: string; verbs: readonly st
     { group: '', resource: 'replicationcontrollers' },
   ].map((one) => ({ ...one, verbs: ['create', 'update', 'patch'] })),
 ];
-/** What a Pod can mount, and so read. */
+/** The resources that a Pod can mount, and so read. */
 const MOUNTED = ['secrets', 'configmaps', 'persistentvolumeclaims'];
 
 /** Whether the question is about reading something that a Pod can mount. */
 export const isMountable = ({ group, resource, verb }: Pick<Question, 'group' | 'resource' | 'verb'>): boolean =>
   group === '' && MOUNTED.includes(resource) && ['read', 'get'].includes(verb);
 
-/** Those who may make Pods there, in any way. */
+/** Returns the subjects that may create Pods in the namespace, directly or through a workload. */
 export function whoMayMount(all: Roles, { namespace }: Pick<Question, 'namespace'>): Grant[] {
   const found = POD_MAKERS.flatMap(({ verbs, ...of }) =>
     verbs.flatMap((one) => whoMay(all, { ...of, verb: one, namespace, name: '' })),
   );
-  // The same binding gives several of these rights.
+  // One binding may grant several of these permissions, so duplicates are removed.
   const keyOf = ({ subject, binding }: Grant): string => JSON.stringify([subject, binding]);
   return [...new Map(found.map((grant) => [keyOf(grant), grant])).values()];
 }
 
-/** The rules that a subject has by one binding. */
+/** The rules that one binding grants to a subject. */
 export interface Right {
   binding: Named;
   role: Named;
-  /** The group by which the subject has them. */
+  /** The group through which the subject has these rules, if any. */
   group?: string;
-  /** Undefined if the user may not read the role. */
+  /** The role's rules; undefined if the user may not read the role. */
   rules: readonly Rule[] | undefined;
 }
 
-/** Matches users and accounts that are parts of the cluster itself. */
+/** Matches users and ServiceAccounts that are components of the cluster itself. */
 const OWN = /^system:(?!masters|authenticated|unauthenticated|anonymous|serviceaccounts)/;
-/** A binding may name a ServiceAccount as the user that it is. */
+/** Matches the user name of a ServiceAccount, by which a binding may also refer to it. */
 const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
 export function whoMay(all: Roles, question: Question): Grant[] {
@@ -123,7 +129,10 @@ export function whoMay(all: Roles, question: Question): Grant[] {
 
 const isIn = (namespace: string, asked: string): boolean => asked === '' || namespace === asked;
 
-/** `groups`: those that a login of this user has besides the ones that everybody is in. */
+/**
+ * Returns the permissions of a subject. `groups` are the groups that this user's login has, besides those that
+ * everybody is in.
+ */
 export function rightsOf(all: Roles, asked: Named, groups: readonly string[] = []): Right[] {
   const subject = asAccount(asked);
   const own = new Set([...groups, ...groupsOf(subject)]);
@@ -138,7 +147,7 @@ export function rightsOf(all: Roles, asked: Named, groups: readonly string[] = [
     if (!isNamed && group === undefined) return [];
     return [{ binding, role, rules, ...(isNamed || group === undefined ? {} : { group }) }];
   });
-  // The rights that everybody has are the least interesting.
+  // Permissions that everybody has are sorted last.
   const rank = ({ group = '' }: Right): number => (group === '' ? 0 : group.startsWith('system:') ? 2 : 1);
   return found.toSorted((a, b) => rank(a) - rank(b));
 }
@@ -159,7 +168,7 @@ interface Bound extends Omit<Right, 'group'> {
   subjects: readonly Named[];
 }
 
-/** Each binding with the rules of its role; bindings to roles that do not exist give nothing. */
+/** Returns each binding with the rules of its role. Bindings to roles that do not exist grant nothing. */
 function bound({ clusterRoles, roles, bindings, hidden = [] }: Roles): Bound[] {
   return bindings.flatMap(({ metadata, roleRef, subjects = [] }): Bound[] => {
     const { name, namespace } = metadata;

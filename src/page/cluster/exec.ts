@@ -1,4 +1,4 @@
-/** Runs commands in containers, over a WebSocket in the channels of Kubernetes (v5.channel.k8s.io). */
+/** Runs commands in containers over a WebSocket, using Kubernetes' channel protocol (v5.channel.k8s.io). */
 import { kindOf, pathOf } from './kinds.ts';
 import { apiRoot } from '../route.ts';
 import { token } from './request.ts';
@@ -12,7 +12,7 @@ const STDERR = 2;
 export const STATUS = 3;
 export const RESIZE = 4;
 const PIECE_BYTES = 64 * 1024;
-/** What waits in the browser before more is given to it. */
+/** The maximum number of bytes buffered in the browser's WebSocket before sending pauses. */
 const WAITING_BYTES_MAX = 1024 * 1024;
 const POLL_MS = 20;
 
@@ -33,7 +33,7 @@ export function openExec(
   return openStream({ namespace, name }, 'exec', query);
 }
 
-/** The terminal of the container's own first process. */
+/** Attaches to the terminal of the container's main process. */
 export function openAttach({ namespace, name, container }: ContainerPlace): WebSocket {
   const query = new URLSearchParams({ container, stdin: 'true', stdout: 'true', tty: 'true' });
   return openStream({ namespace, name }, 'attach', query);

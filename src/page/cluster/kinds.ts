@@ -62,7 +62,10 @@ export async function readKinds(): Promise<void> {
 export const kindOf = (group: string, resource: string): Kind | undefined =>
   kinds.value.find((kind) => kind.group === group && kind.resource === resource);
 
-/** Finds a kind by the names that objects use, for example in owner references. Without a group Kubernetes' own kinds come first. */
+/**
+ * Finds a kind by the name that objects use, for example in owner references. If no group is given, Kubernetes' own
+ * kinds take precedence.
+ */
 export function kindNamed(name: string, apiVersion?: string): Kind | undefined {
   const group = apiVersion === undefined ? undefined : apiVersion.includes('/') ? apiVersion.split('/')[0] : '';
   const fits = kinds.value.filter((kind) => kind.kind === name && (group === undefined || kind.group === group));

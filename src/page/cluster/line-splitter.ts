@@ -1,6 +1,9 @@
-/** Splits a text that arrives in pieces into lines, with a bound for a line without an end. Pure. */
+/** Splits text that arrives in pieces into lines, with a limit on the length of an unterminated line. Pure. */
 
-/** Longer than any line of a watch. The rest of a longer line is dropped, so that the page does not hold it. */
+/**
+ * The maximum line length, longer than any line of a watch. The rest of a longer line is dropped, so that the page does
+ * not keep it in memory.
+ */
 export const LINE_CHARACTERS_MAX = 16 * 1024 * 1024;
 
 export class LineSplitter {
@@ -11,7 +14,7 @@ export class LineSplitter {
     this.#most = most;
   }
 
-  /** Returns the lines that this piece ends. */
+  /** Adds a piece of text, and returns the lines that it completes. */
   add(piece: string): string[] {
     const [first = '', ...others] = piece.split('\n');
     const line = this.#rest.length < this.#most ? (this.#rest + first).slice(0, this.#most) : this.#rest;
@@ -20,7 +23,7 @@ export class LineSplitter {
     return last === undefined ? [] : [line, ...others];
   }
 
-  /** The text after the last end of a line. */
+  /** The text after the last line break. */
   get rest(): string {
     return this.#rest;
   }

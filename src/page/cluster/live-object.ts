@@ -1,4 +1,4 @@
-/** One object, whole and up to date. */
+/** A single complete object that is kept up to date. */
 import { newSession, pause } from './live-table.ts';
 import { pathOf, type Kind } from './kinds.ts';
 import { type KubeObject } from './object.ts';

@@ -18,7 +18,7 @@ export interface Row {
   name: string;
   uid: string;
   createdMs: number;
-  /** When the cells were sent. Ages in them, such as the "5m" of "3 (5m ago)", are those of that time. */
+  /** When the server sent the cells. Ages in them, such as the "5m" in "3 (5m ago)", are relative to this time. */
   sentMs: number;
   cells: readonly string[];
   labels: Readonly<Record<string, string>>;
@@ -46,26 +46,31 @@ interface WatchEvent {
   object: TableAnswer & Metadata & { code?: number; message?: string };
 }
 
-/** Asks for rows in the columns that the server defines. */
+/** The Accept header that requests rows in the columns that the server defines. */
 export const TABLE = 'application/json;as=Table;v=v1;g=meta.k8s.io,application/json';
 /** The first page is small, so that it is shown soon; the others are large, so that fewer requests are needed. */
 const ROWS = { first: 500, more: 2_500 };
-/** The changes within this time are drawn together. */
+/** Changes within this time are rendered together. */
 const DRAW_MS = 100;
 const RETRY_MS = 1_000;
 const RETRY_MS_MAX = 10_000;
 const GONE = 410;
-/** The answer to a watch of a kind that can only be listed, such as the metrics of nodes. */
+/** The HTTP status for a watch of a kind that can only be listed, such as node metrics. */
 const NOT_WATCHED = 405;
-/** A list that is not shown any more stays for this time, since users often go back to it. */
+/** How long a list that is no longer shown is kept, since users often return to it. */
 const UNUSED_MS = 20_000;
 
 export class LiveTable {
   columns: readonly Column[] = [];
-  /** 'refused': the user may not list these objects, so the request is not repeated. */
+  /**
+   * The state of the list. 'refused' means that the user may not list these objects, so the request is not repeated.
+   */
   state: 'loading' | 'live' | 'lost' | 'refused' = 'loading';
   problem = '';
-  /** Grows with each change, so that callers can tell whether what they computed from the rows is out of date. */
+  /**
+   * A counter that increases with each change, so that callers can tell whether values computed from the rows are out
+   * of date.
+   */
   edition = 0;
   readonly #path: string;
   readonly #query: string;
@@ -175,7 +180,7 @@ export class LiveTable {
       }
       this.#changed();
     }
-    // Nodes end a watch from time to time; the next one continues from this revision.
+    // The server closes a watch from time to time; the next watch continues from this revision.
     return revision;
   }
 
@@ -215,7 +220,7 @@ export function durationMsOf(text = ''): number | undefined {
 
 const keyOf = ({ namespace = '', name = '' }: Metadata = {}): string => `${namespace}/${name}`;
 
-/** Waits for `ms`, or until the node is reached again. */
+/** Waits for `ms`, or until the node is reachable again. */
 export function pause(ms: number, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
@@ -250,7 +255,10 @@ export function tableOf(path: string, query = ''): LiveTable {
   return table;
 }
 
-/** For a new user, who may not see what the tables of the last one hold and still watch. */
+/**
+ * Closes all tables when the user changes, because the new user must not see what the previous user's tables contain
+ * and watch.
+ */
 export function forgetTables(): void {
   for (const table of tables.values()) table.close();
   tables.clear();

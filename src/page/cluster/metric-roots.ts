@@ -1,7 +1,10 @@
-/** Where the cluster's metrics are asked (docs/metrics.md). Imports nothing, so that tests can read it without a browser. */
+/**
+ * The URL paths for querying the cluster's metrics (docs/metrics.md). This file imports nothing, so that tests can load
+ * it without a browser.
+ */
 
 const ALL = '/prometheus/api/v1';
 
-/** Where to ask about a namespace: the first path that the user may ask answers. */
+/** Returns the query paths to try for a namespace, in order. The first one that the user may query is used. */
 export const metricRoots = (namespace: string): readonly string[] =>
   namespace === '' ? [ALL] : [`/prometheus/namespaces/${encodeURIComponent(namespace)}/api/v1`, ALL];

@@ -1,7 +1,7 @@
-/** Asks the metrics that the cluster keeps, in PromQL (docs/metrics.md). */
+/** Runs PromQL queries against the cluster's metrics (docs/metrics.md). */
 import { ask, Refusal } from './request.ts';
 
-/** This path does not exist, or is forbidden for this user. */
+/** Whether a request failed because the path does not exist or is forbidden for this user. */
 export const isClosed = (error: unknown): boolean => error instanceof Refusal && [403, 404].includes(error.status);
 
 export async function askFirst<T>(
@@ -22,7 +22,7 @@ export interface Sample {
   value: [seconds: number, value: string];
 }
 
-/** The newest samples, or those at a moment. */
+/** Runs an instant query: the newest samples, or those at `atMs`. */
 export async function samplesOf(
   query: string,
   { roots, atMs, signal }: { roots: readonly string[]; atMs?: number | undefined; signal?: AbortSignal },

@@ -1,4 +1,7 @@
-/** The shape of objects, for code that runs without a browser, too. */
+/**
+ * The types of Kubernetes objects in the dashboard. They are separate so that code that runs without a browser can use
+ * them too.
+ */
 export interface Owner {
   apiVersion: string;
   kind: string;

@@ -6,7 +6,7 @@ import { Store } from '../parts/store.ts';
 import { apiRoot } from '../route.ts';
 import { LineSplitter } from './line-splitter.ts';
 
-/** The body of an answer with which the API refuses a request. */
+/** The Status body with which the API rejects a request. */
 interface Status {
   message?: string;
   reason?: string;
@@ -33,18 +33,18 @@ export interface Asked {
   type?: string;
   accept?: string;
   signal?: AbortSignal | undefined;
-  /** Asks the cluster that serves the page, whichever it shows. */
+  /** Sends the request to the cluster that serves the page, even if the page is showing another cluster. */
   isHome?: boolean;
 }
 
-/** The bearer token of the session; undefined if the browser shows a client certificate, or if nobody is signed in. */
+/** The bearer token of the session; undefined if the browser uses a client certificate, or if nobody is signed in. */
 export const token = new Store<string | undefined>(undefined);
 /** Whether the last request reached the node. */
 export const isReached = new Store(true);
-/** Called when the node does not accept the user's login any more. */
+/** The hook that is called when the node no longer accepts the user's login. */
 export const onStranger = { notify: (): void => undefined };
 
-/** @throws Refusal; TypeError if the node cannot be reached. */
+/** Sends a request to the API. @throws `Refusal`; TypeError if the node cannot be reached. */
 export async function request(path: string, asked: Asked = {}): Promise<Response> {
   const { method = 'GET', body, type = 'application/json', accept = 'application/json', signal, isHome } = asked;
   const bearer = token.value;
@@ -69,33 +69,37 @@ export async function request(path: string, asked: Asked = {}): Promise<Response
   isReached.set(true);
   if (answer.ok) return answer;
   const refusal = new Refusal(answer.status, await answer.json().catch(() => ({})));
-  // Another cluster may refuse what is good here.
+  // Only a 401 from the page's own cluster ends the session, because another cluster may reject a login that is valid
+  // here.
   if (answer.status === 401 && bearer === token.value && (isHome || apiRoot === '')) onStranger.notify();
   throw refusal;
 }
 
-/** YAML may hold integers above 2^53, which are read as bigints. */
+/**
+ * A JSON.stringify replacer that writes bigints exactly. YAML may contain integers above 2^53, which are parsed as
+ * bigints.
+ */
 export function exactNumber(_name: string, value: unknown): unknown {
   if (typeof value !== 'bigint') return value;
   return (JSON as { rawJSON?: (text: string) => unknown }).rawJSON?.(String(value)) ?? Number(value);
 }
 
-/** Returns the body as JSON. The caller must know its type. */
+/** Sends a request and returns the response body as JSON. The caller must know its type. */
 export async function ask<T>(path: string, asked: Asked = {}): Promise<T> {
   return (await (await request(path, asked)).json()) as T;
 }
 
 const TRIES = 4;
 const AGAIN_MS = 700;
-/** A cluster that is too busy says so with this status. */
+/** The HTTP status of a cluster that is too busy. */
 const TOO_MANY = 429;
 /** Whether the cluster has rejected the request. After any other error a write may or may not have happened. */
 export const isFinal = (error: unknown): boolean =>
   error instanceof Refusal && error.status < 500 && error.status !== TOO_MANY;
 
 /**
- * Retries a request that the user is waiting for: a phone or laptop that changes its network loses what it was just loading,
- * and a cluster that elects a leader answers soon. A refusal by the cluster is not retried.
+ * Retries a request that the user is waiting for: a phone or laptop that switches networks loses requests in flight,
+ * and a cluster that is electing a leader soon responds again. A request that the cluster rejected is not retried.
  */
 export async function persistently<T>(work: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries += 1) {
@@ -108,7 +112,7 @@ export async function persistently<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Yields the lines of a streamed answer as they arrive. */
+/** Yields the lines of a streamed response as they arrive. */
 export async function* linesOf(answer: Response): AsyncGenerator<string[]> {
   if (answer.body === null) return;
   const splitter = new LineSplitter();

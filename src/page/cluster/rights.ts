@@ -1,4 +1,4 @@
-/** The rights of the user, as the cluster reports them for each namespace (SelfSubjectRulesReview). */
+/** The user's permissions, as the cluster reports them for each namespace (SelfSubjectRulesReview). */
 import { Store } from '../parts/store.ts';
 import type { Kind } from './kinds.ts';
 import { ask } from './request.ts';
@@ -17,12 +17,12 @@ export interface Act {
 }
 
 const rules = new Store<ReadonlyMap<string, Rules>>(new Map());
-/** When the rules of a namespace were asked for. */
+/** When the rules of each namespace were last requested. */
 const asked = new Map<string, number>();
-/** Rights that are given or taken while the page is open are seen after this time. */
+/** How long rules are cached. Permissions granted or revoked while the page is open take effect after this time. */
 const FRESH_MS = 60_000;
 
-/** Changes when new rules have arrived; components that follow it are drawn again. */
+/** Changes when new rules arrive, so that components which subscribe to it render again. */
 export const rightsStore = rules;
 
 export function forgetRights(): void {
@@ -30,7 +30,10 @@ export function forgetRights(): void {
   rules.set(new Map());
 }
 
-/** Until the rules have arrived every action counts as allowed: the cluster makes the final decision. */
+/**
+ * Whether the user may perform an action. Until the rules have arrived, every action counts as allowed, since the
+ * cluster makes the final decision.
+ */
 export function may({ verb, kind, subresource, namespace, name }: Act): boolean {
   const place = namespace || 'default';
   const known = rules.value.get(place);
@@ -56,10 +59,10 @@ async function readRules(namespace: string): Promise<void> {
   const path = '/apis/authorization.k8s.io/v1/selfsubjectrulesreviews';
   try {
     const { status = {} } = await ask<{ status?: Rules }>(path, { method: 'POST', body });
-    // Meanwhile another user may have signed in.
+    // Another user may have signed in while the request was in flight.
     if (asked.get(namespace) === nowMs) rules.set(new Map([...rules.value, [namespace, status]]));
   } catch {
-    // Without rules every action stays possible, and the cluster refuses what is not allowed.
+    // Without rules every action stays enabled, and the cluster rejects those that are not allowed.
     if (asked.get(namespace) === nowMs) asked.delete(namespace);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The session of the page's user. `kontiki ui` opens the page with a short-lived login behind the #, a part that browsers never send to
- * a server; it is removed from the history at once. The session lasts as long as the tab.
+ * The session of the dashboard's user. `kontiki ui` opens the page with a short-lived login in the URL fragment, which
+ * browsers never send to a server; the page removes it from the history at once. The session lasts as long as the tab.
  */
 import { lastChange } from '../object/last-change.ts';
 import { Store } from '../parts/store.ts';
@@ -14,7 +14,9 @@ export interface User {
 }
 
 export interface Session {
-  /** 'ended': a signed-in user's session has ended, perhaps in the middle of their work. */
+  /**
+   * The session's state. 'ended' means that a signed-in user's session has ended, perhaps in the middle of their work.
+   */
   state: 'opening' | 'in' | 'out' | 'ended';
   user?: User;
   /** The reason why the last attempt to sign in failed. */
@@ -49,7 +51,10 @@ export async function openSession(): Promise<void> {
   session.set(user === undefined ? { state: 'out' } : { state: 'in', user });
 }
 
-/** Where the user was when their session ended: `kontiki ui` opens another tab, and they continue there. */
+/**
+ * The localStorage key for the view that the user was in when the session ended. `kontiki ui` opens a new tab, which
+ * continues at that view.
+ */
 const LEFT = 'kontiki-left';
 const LEFT_MS_MAX = 12 * 3_600_000;
 
@@ -61,13 +66,13 @@ function goOn(): void {
   if (isOwn && Date.now() - left.atMs < LEFT_MS_MAX) go(left.href, { isSame: true });
 }
 
-/** The host of the company's login; undefined if there is none. */
+/** Returns the host of the organization's OIDC provider; undefined if there is none. */
 export async function companyLogin(): Promise<string | undefined> {
   const answer = await fetch('openid', { cache: 'no-store' });
   return ((await answer.json()) as { issuer: string | null }).issuer ?? undefined;
 }
 
-/** Exchanges the login in an address that `kontiki ui` printed for a session; it can be used once. */
+/** Exchanges the one-time login in a URL printed by `kontiki ui` for a session token. */
 async function sessionFor(address: string): Promise<string> {
   const headers = { authorization: `Bearer ${address.slice(address.indexOf(LOGIN) + LOGIN.length)}` };
   const answer = await fetch('session', { method: 'POST', headers, cache: 'no-store' });
@@ -76,7 +81,7 @@ async function sessionFor(address: string): Promise<string> {
   return said.token;
 }
 
-/** Signs in with a token, or with an address that `kontiki ui` printed, if the cluster accepts it. */
+/** Signs in with a token, or with a URL printed by `kontiki ui`, if the cluster accepts it. */
 export async function signIn(given: string): Promise<void> {
   const before = session.value;
   try {
@@ -103,7 +108,10 @@ setInterval(() => {
   if (session.value.state === 'in' && document.visibilityState === 'visible') whoAmI().catch(() => undefined);
 }, CHECK_MS);
 
-/** Ends the session on all nodes, so that a copy of its token is worth nothing. Without an answer the session ends here alone. */
+/**
+ * Ends the session on all nodes, so that copies of its token become invalid. If the node does not respond, the session
+ * ends only in this tab.
+ */
 export function signOut(): void {
   const bearer = token.value;
   if (bearer !== undefined) {
@@ -119,7 +127,7 @@ function forget(): void {
   token.set(undefined);
 }
 
-/** Returns undefined if nobody is signed in. */
+/** Returns the current user, or undefined if nobody is signed in. */
 async function whoAmI(): Promise<User | undefined> {
   const review = { apiVersion: 'authentication.k8s.io/v1', kind: 'SelfSubjectReview' };
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';

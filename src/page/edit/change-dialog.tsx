@@ -1,6 +1,6 @@
 /**
- * The one way in which the page asks before it writes: the cluster tries the change without an effect, and the dialog shows the lines
- * that would differ. Afterwards the change can be taken back.
+ * The confirmation dialog for every write from the dashboard. The cluster performs a dry run, and the dialog shows the
+ * lines that would change. Afterwards the change can be undone.
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -25,7 +25,7 @@ const WORDS: Record<Outcome['state'], [trial: string, done: string, tone: Tone]>
   unknown: ['no answer', 'no answer: it may or may not have been saved', 'bad'],
   skipped: ['not sent', 'not sent', 'wait'],
 };
-/** Differences that are shown; those of many objects are alike. */
+/** The maximum number of diffs shown, since those of many objects are alike. */
 const SHOWN_MAX = 20;
 
 export function ChangeDialog(props: {
@@ -36,20 +36,23 @@ export function ChangeDialog(props: {
   /** The confirmation shown afterwards, next to the offer to undo: 'Restarted'. */
   done: string;
   children?: ComponentChildren;
-  /** The label of the button that leaves all as it is. */
+  /** The label of the button that cancels the change. */
   keep?: string;
   isDanger?: boolean;
-  /** Something is missing before it can be written. */
+  /** Disables the write because some input is still missing. */
   isHeld?: boolean;
-  /** Nothing more is written after a refusal. */
+  /** Stops writing after the first rejected step. */
   isWhole?: boolean;
-  /** Names the object also if there is only one. */
+  /** Lists the object by name even if there is only one. */
   listsObjects?: boolean;
-  /** Shows what was written, with links to the objects. */
+  /** Keeps the dialog open afterwards to show what was written, with links to the objects. */
   stays?: boolean;
-  /** The Helm release that is changed. Undo is then offered on its page only, as a rollback by `back`. */
+  /**
+   * The Helm release that is being changed. Undo is then offered only on the release's page, as a rollback with the
+   * steps in `back`.
+   */
   release?: { key: string; revision: number; back: readonly Step[] };
-  /** `outcomes`: what was written. */
+  /** Closes the dialog. `outcomes` describes what was written. */
   close: (outcomes?: readonly Outcome[]) => void;
   refused?: (refusal: Refusal) => void;
 }): JSX.Element {
@@ -84,7 +87,7 @@ export function ChangeDialog(props: {
     setState(isTrial ? 'tried' : 'written');
     for (const { refusal } of found) if (refusal !== undefined) refused?.(refusal);
     if (isTrial) return;
-    // The text may have defined a new kind.
+    // The kinds are reloaded, because the applied YAML may have defined a new one.
     if (steps.some(({ kind }) => kind.kind === 'CustomResourceDefinition')) await readKinds().catch(() => undefined);
     const written = found.filter(({ before, after }) => before !== undefined || after !== undefined);
     const isComplete = found.every(({ problem }) => problem === '');
@@ -146,7 +149,7 @@ export function ChangeDialog(props: {
           <button
             type="button"
             class={isDanger ? 'danger' : 'main'}
-            // Several objects are changed as far as they can be; a text is applied as a whole.
+            // A bulk change is applied to as many objects as possible, but a YAML text is applied only as a whole.
             disabled={
               state !== 'tried' ||
               isHeld ||
@@ -180,7 +183,10 @@ function Only({ outcome: { state, lines, problem } }: { outcome: Outcome }): JSX
   return lines.length > 0 ? <Difference label="What would change" lines={lines} /> : null;
 }
 
-/** Helm's record of a revision is listed, but its content means nothing to a reader. */
+/**
+ * Whether an object is Helm's release record. It is listed, but its content is not shown, since it means nothing to a
+ * reader.
+ */
 const isHelmRecord = (kind: string, name: string): boolean => kind === 'Secret' && name.startsWith('sh.helm.release.');
 
 function Outcomes({ outcomes, isDone }: { outcomes: readonly Outcome[]; isDone: boolean }): JSX.Element {

@@ -25,7 +25,10 @@ export function differenceOf(before: KubeObject, after: KubeObject): Line[] {
   return changedLines(textOf(old!), textOf(inOrderOf(old, now) as KubeObject));
 }
 
-/** The API's answers to reads and to writes have their fields in different orders, which is no change. */
+/**
+ * Reorders the fields of `after` to match `before`. The API orders fields differently in responses to reads and to
+ * writes, which is not a change.
+ */
 function inOrderOf(before: unknown, after: unknown): unknown {
   if (Array.isArray(before) && Array.isArray(after)) return after.map((item, at) => inOrderOf(before[at], item));
   if (!isRecord(before) || !isRecord(after)) return after;
@@ -35,7 +38,10 @@ function inOrderOf(before: unknown, after: unknown): unknown {
 
 type Values = Record<string, string> | undefined;
 
-/** Values of Secrets are shown as texts, and only those that change; bytes that are no text by their number. */
+/**
+ * Prepares Secrets and ConfigMaps for the diff. Only Secret values that change are shown, as text; binary values are
+ * shown by their size.
+ */
 function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
   const isSecret = after.kind === 'Secret';
   // Helm's release records are not meant for users to read.
@@ -57,7 +63,7 @@ function shownTogether(before: KubeObject, after: KubeObject): KubeObject[] {
 const shownValue = (base64: string, isRecord: boolean): string =>
   (isRecord ? undefined : textIn(base64)) ?? `${bytesText((base64.length * 3) / 4)} (${markOf(base64)})`;
 
-/** Distinguishes two values of the same length (FNV-1a). */
+/** Returns a short hash (FNV-1a) that distinguishes two values of the same length. */
 function markOf(text: string): string {
   return (fnvText(text) >>> 0).toString(16);
 }

@@ -1,6 +1,6 @@
 /**
- * Shows an object as text to read and edit. If another writer has changed the object meanwhile, both changes are merged; if they
- * touch the same field, the page asks.
+ * Shows an object as editable YAML. If another writer has changed the object in the meantime, both changes are merged;
+ * if they touch the same field, the user is asked.
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -25,7 +25,7 @@ interface Proposal {
 export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.Element {
   const place = useRef<HTMLDivElement>(null);
   const editor = useRef<Editor>(undefined);
-  /** The state of the object in which the user began to edit. */
+  /** The version of the object that the user started editing. */
   const base = useRef(live);
   const [proposal, setProposal] = useState<Proposal>();
   const [problem, setProblem] = useState('');
@@ -72,7 +72,9 @@ export function EditTab({ kind, live }: { kind: Kind; live: KubeObject }): JSX.E
   }
   latestPropose.current = () => void propose();
 
-  /** Marks the fields that the cluster refuses. After a conflict it merges again with the newest state. */
+  /**
+   * Marks the fields that the cluster rejected. After a conflict, the change is merged again with the newest version.
+   */
   function refused({ causes, message, reason }: Refusal): void {
     const { document } = parseText(editor.current?.text() ?? '');
     const marks = causes.map(({ field = '', message: why = message }) => ({

@@ -1,4 +1,4 @@
-/** The text editor: it marks mistakes in the YAML, and suggests the fields that the cluster knows. */
+/** The YAML editor. It marks errors, and suggests the fields that the cluster's schemas define. */
 import { autocompletion, closeBrackets, completionKeymap } from '@codemirror/autocomplete';
 import { defaultKeymap, history, historyKeymap, indentWithTab } from '@codemirror/commands';
 import { yaml } from '@codemirror/lang-yaml';

@@ -1,9 +1,9 @@
-/** The entries of a ConfigMap or Secret as files: texts, and bytes that are no text. Pure. */
+/** Treats the entries of a ConfigMap or Secret as text files and binary files. Pure. */
 import type { KubeObject } from '../cluster/object.ts';
 
 export interface Entry {
   name: string;
-  /** Undefined if its bytes are no text. */
+  /** The entry's text; undefined if it is binary. */
   text: string | undefined;
   bytes: number;
 }
@@ -27,7 +27,7 @@ const bytesIn = (base64: string): number => (base64.length / 4) * 3 - (/=*$/.exe
 
 export const decoded = (base64: string): Uint8Array<ArrayBuffer> => Uint8Array.fromBase64(base64);
 
-/** Undefined if the bytes are not editable text. */
+/** Decodes base64 as text. Returns undefined if the bytes are not editable text. */
 export function textIn(base64: string): string | undefined {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(decoded(base64));
@@ -43,7 +43,10 @@ export function bytesOf(object: KubeObject, name: string): Uint8Array<ArrayBuffe
   return isSecret(object) ? decoded(own) : new TextEncoder().encode(own);
 }
 
-/** Returns the object with this entry; undefined bytes remove it. A ConfigMap keeps texts and other bytes apart. */
+/**
+ * Returns the object with the entry set, or removed if `bytes` is undefined. A ConfigMap keeps text in `data` and
+ * binary values in `binaryData`.
+ */
 export function withEntry(object: KubeObject, name: string, bytes: Uint8Array<ArrayBuffer> | undefined): KubeObject {
   const { [name]: _text, ...data } = valuesOf(object, 'data');
   const { [name]: _binary, ...binaryData } = valuesOf(object, 'binaryData');
@@ -60,11 +63,13 @@ export function withEntry(object: KubeObject, name: string, bytes: Uint8Array<Ar
   };
 }
 
-/** Fields for texts in a page have line ends of one kind. A file from Windows keeps its own. */
+/**
+ * Restores CRLF line endings if the original text had them, because the browser's text fields normalize line endings.
+ */
 export const asBefore = (typed: string, before: string): string =>
   before.includes('\r\n') && !/(^|[^\r])\n/.test(before) ? typed.replaceAll('\n', '\r\n') : typed;
 
-/** Returns why the cluster would refuse this name; undefined if it does not. */
+/** Returns why the cluster would reject this key; undefined if it is valid. */
 export function nameTrouble(name: string, entries: readonly Entry[]): string | undefined {
   if (entries.some((entry) => entry.name === name)) return `The key ${name} already exists.`;
   if (name.length > 253 || !/^[-._a-zA-Z0-9]+$/.test(name) || name === '.' || name.startsWith('..'))

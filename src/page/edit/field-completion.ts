@@ -20,7 +20,7 @@ type Schemas = Record<string, Schema>;
 const REFERENCE = '#/components/schemas/';
 const NAME = /^(\s*(?:- )*)([\w.-]*)$/;
 
-/** `kindAt` finds which kind of object the text at the cursor describes. */
+/** Creates the completion source for field names. `kindAt` finds the kind of the object at the cursor. */
 export function fieldsOf(kindAt: (context: CompletionContext) => Kind | undefined): CompletionSource {
   const schemas = new Map<string, Promise<Schemas>>();
   return async (context) => {

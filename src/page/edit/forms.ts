@@ -1,18 +1,18 @@
-/** Builds common objects from a few answers: a web site, a database, a nightly job. Pure. */
+/** Forms that build common objects from a few inputs: a website, a database, a nightly job. Pure. */
 import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 
 export interface Field {
   name: string;
   title: string;
   hint?: string;
-  /** By default a text. */
+  /** The type of input; text by default. */
   as?: 'number' | 'time' | readonly (readonly [value: string, title: string])[];
   begins: string;
-  /** The field is asked for only if this holds. */
+  /** The field is shown only if this returns true. */
   when?: (values: Values) => boolean;
-  /** The other answers that change when this one does. */
+  /** Returns the other values that change when this field does. */
   sets?: (text: string) => Values;
-  /** Says what is wrong with the text; undefined: nothing. */
+  /** Returns the validation error for the text; undefined if it is valid. */
   trouble?: (text: string) => string | undefined;
 }
 
@@ -23,7 +23,7 @@ export interface Form {
   title: string;
   fields: readonly Field[];
   objects: (values: Values, namespace: string) => object[];
-  /** What the user wants to know next. */
+  /** Returns the hint that tells the user what happens next. */
   says: (values: Values, namespace: string) => string;
 }
 
@@ -138,7 +138,7 @@ const SYSTEMS: Readonly<Record<string, System>> = {
     env: (secret, own) => [
       passwordFrom('POSTGRES_PASSWORD', secret),
       { name: 'POSTGRES_DB', value: own },
-      // The volume's own folder may contain lost+found, which PostgreSQL refuses.
+      // PGDATA is a subfolder, because the volume's root may contain lost+found, which PostgreSQL rejects.
       { name: 'PGDATA', value: '/var/lib/postgresql/data/pgdata' },
     ],
     ready: ['pg_isready', '-U', 'postgres'],
@@ -258,7 +258,7 @@ const JOB: Form = {
         spec: {
           schedule: `${Number(minute)} ${Number(hour)} * * ${days}`,
           timeZone: zone,
-          // One that takes longer than a day is not overtaken by the next.
+          // A run that takes longer than a day must not overlap with the next one.
           concurrencyPolicy: 'Forbid',
           jobTemplate: {
             spec: { backoffLimit: 2, template: { spec: { restartPolicy: 'Never', containers: [container] } } },
@@ -273,7 +273,7 @@ const JOB: Form = {
 
 export const FORMS: readonly Form[] = [SITE, DATABASE, JOB];
 
-/** The answers with which a form begins. */
+/** Returns the initial values of a form. */
 export function beginning({ fields }: Form): Values {
   const made: Values = {
     password: newPassword(),
@@ -288,7 +288,7 @@ export const textFrom = (form: Form, values: Values, namespace: string): string 
     .map((object) => writeDocument(object))
     .join('---\n');
 
-/** The first problem of each field that is asked for. */
+/** Returns the first validation error of each visible field. */
 export const troublesOf = ({ fields }: Form, values: Values): ReadonlyMap<string, string> =>
   new Map(
     fields.flatMap(({ name: field, when, trouble }): [string, string][] => {

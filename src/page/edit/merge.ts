@@ -5,7 +5,7 @@ type Fields = Record<string, unknown>;
 
 export interface Merged<T> {
   object: T;
-  /** The fields that both have changed in different ways. `object` has my values there. */
+  /** The fields that both sides changed in different ways. For these, `object` has the values from `mine`. */
   conflicts: string[];
 }
 

@@ -1,4 +1,4 @@
-/** Makes objects from a text or a form, and changes those that exist already: what `kubectl apply` does. */
+/** Creates objects from YAML or a form, and updates those that already exist, like `kubectl apply`. */
 import type { JSX } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState, useId, useMemo } from 'preact/hooks';
 import { kindNamed, kindOf, type Kind } from '../cluster/kinds.ts';
@@ -54,7 +54,7 @@ function NewObjects({ form }: { form: Form | undefined }): JSX.Element {
   const written = useRef('');
   const [isLeft, setLeft] = useState(false);
   const [isWhole, setWhole] = useState(true);
-  // At once, for a file that the user opens goes into it.
+  // The editor is created before the first paint, because a file that the user opens is put into it.
   useLayoutEffect(() => {
     if (place.current === null) return undefined;
     const text = form === undefined ? beginningOf(kind, ns || 'default') : written.current;
@@ -145,7 +145,7 @@ const job = {
   template: { spec: { restartPolicy: 'Never', containers: [{ name: NAME, image: 'busybox', command: ['date'] }] } },
 };
 
-/** The fields other than the metadata, with the fewest that make a working object. */
+/** For each kind, the minimal fields besides `metadata` that make a working object. */
 const FIELDS: Readonly<Record<string, object>> = {
   Pod: { spec: template.spec },
   Deployment: { spec: { replicas: 1, selector: { matchLabels: labels }, template } },
@@ -173,7 +173,7 @@ const FIELDS: Readonly<Record<string, object>> = {
   },
 };
 
-/** The text with which the user begins a new object. */
+/** Returns the initial YAML for a new object. */
 function beginningOf(kind: Kind | undefined, namespace: string): string {
   if (kind === undefined) return '';
   const apiVersion = kind.group === '' ? kind.version : `${kind.group}/${kind.version}`;
@@ -182,7 +182,7 @@ function beginningOf(kind: Kind | undefined, namespace: string): string {
   return writeDocument(object);
 }
 
-/** The objects of one text. */
+/** The maximum number of objects in one YAML text. */
 const OBJECTS_MAX = 200;
 
 /** Reads a text with one or more objects, to apply them as `kubectl apply --server-side` does. */
@@ -224,11 +224,17 @@ const stepOf = (kind: Kind, object: KubeObject): Step => {
   return { kind, namespace, name, does: { by: 'apply', object } };
 };
 
-/** A form has new passwords and defaults each time, so it must not touch an object that exists. */
+/**
+ * Turns an apply into a create. A form generates new passwords and defaults each time, so it must not change an
+ * existing object.
+ */
 const createOnly = (step: Step): Step =>
   step.does.by === 'apply' ? { ...step, does: { by: 'create', object: step.does.object } } : step;
 
-/** A claim outlives its StatefulSet. A new one of that name would get the old data, which knows only the old password. These steps never write. */
+/**
+ * Returns steps that check for leftover claims and never write. A claim outlives its StatefulSet, so a new StatefulSet
+ * of the same name would get the old data, which accepts only the old password.
+ */
 function claimChecks({ kind, namespace, name, does }: Step): Step[] {
   const claims = kindOf('', 'persistentvolumeclaims');
   if (kind.kind !== 'StatefulSet' || does.by !== 'apply' || claims === undefined) return [];
@@ -246,14 +252,14 @@ function claimChecks({ kind, namespace, name, does }: Step): Step[] {
   });
 }
 
-/** A form whose answers become objects while the user types. */
+/** A form whose values are turned into objects as the user types. */
 function FormView(props: {
   form: Form;
-  /** The one with which it begins. */
+  /** The initial namespace. */
   namespace: string;
-  /** Takes the text of the objects at each change; undefined while an answer is missing or wrong. */
+  /** Receives the objects' YAML after each change; undefined while a value is missing or invalid. */
   write: (text: string | undefined) => void;
-  /** The user has changed the text by hand, which the form would overwrite. */
+  /** Whether the user has edited the YAML by hand, which the form would overwrite. */
   isLeft: boolean;
 }): JSX.Element {
   const { form, write, isLeft } = props;

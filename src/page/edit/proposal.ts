@@ -3,7 +3,10 @@ import type { KubeObject } from '../cluster/live-object.ts';
 import { merge } from './merge.ts';
 import { LAST_APPLIED, readable } from './yaml-text.ts';
 
-/** `base` is the state that the user began with, `mine` what they made of it, and `newest` what the cluster has now. */
+/**
+ * Merges the user's edit into the newest version. `base` is the version that the user started from, `mine` the edited
+ * version, and `newest` what the cluster has now.
+ */
 export function proposalOf(of: { base: KubeObject; mine: KubeObject; newest: KubeObject }): {
   object: KubeObject;
   conflicts: string[];

@@ -1,6 +1,6 @@
 /**
- * What the page writes, as data: each step changes one object. It can first be tried without an effect (server-side dry run), and what
- * it did can be taken back.
+ * The dashboard's writes, described as data: each step changes one object. A step can first be tried as a server-side
+ * dry run, and can be undone afterwards.
  */
 import { pathOf, type Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
@@ -18,7 +18,7 @@ const TYPES = {
 const CONFLICT = 409;
 const NOT_FOUND = 404;
 const INVALID = 422;
-/** Objects that are changed at the same time. */
+/** The number of objects that are changed concurrently. */
 const AT_ONCE = 6;
 
 export interface Step {
@@ -27,14 +27,17 @@ export interface Step {
   name: string;
   /** The field manager; by default the dashboard's own. */
   manager?: string;
-  /** Looks at the live object before the write: a reason refuses the step, and `false` skips it. */
+  /** Inspects the live object before the write. Returning a reason rejects the step, and `false` skips it. */
   check?: (live: KubeObject | undefined) => string | boolean;
   does:
     | { by: 'apply'; object: KubeObject }
     | { by: 'merge' | 'json'; patch: object; subresource?: 'scale' }
-    /** The whole object, made from the state `before`. */
+    /** Replaces the whole object, which was derived from the version `before`. */
     | { by: 'replace'; object: KubeObject; before: KubeObject }
-    /** The object becomes what it was, keeping what others have changed since. `isMade`: also if it is gone. */
+    /**
+     * Reverts the object, keeping what others have changed since. With `isMade`, the object is recreated if it was
+     * deleted.
+     */
     | { by: 'back'; before: KubeObject; after: KubeObject; isMade?: true }
     | { by: 'create'; object: KubeObject }
     | { by: 'delete'; uid: string | undefined };
@@ -44,8 +47,9 @@ export interface Step {
 export interface Outcome {
   step: Step;
   /**
-   * 'waits': another step creates its namespace, so a dry run cannot check it. 'taken': an object of this name exists. 'unknown': the
-   * cluster did not answer, also not when asked again. 'skipped': not sent, because an earlier step failed.
+   * The result of the step. 'waits': another step creates its namespace, so a dry run cannot check it. 'taken': an
+   * object of this name exists. 'unknown': the cluster did not respond, even after retries. 'skipped': not sent,
+   * because an earlier step failed.
    */
   state: 'new' | 'changed' | 'same' | 'gone' | 'waits' | 'refused' | 'conflict' | 'taken' | 'unknown' | 'skipped';
   lines: readonly Line[];
@@ -53,13 +57,13 @@ export interface Outcome {
   before?: KubeObject;
   after?: KubeObject;
   refusal?: Refusal;
-  /** For the state 'unknown': what a further attempt has to know. */
+  /** For the state 'unknown': the information that a retry needs. */
   attempt?: Attempt;
 }
 
-/** What is known of a write whose answer may get lost. */
+/** The state of a write whose response may get lost. */
 interface Attempt {
-  /** A write was sent, and may have happened. */
+  /** Whether a write was sent, and so may have taken effect. */
   isSent: boolean;
   /** The object before the first write. */
   before?: KubeObject | undefined;
@@ -67,15 +71,18 @@ interface Attempt {
 
 export interface Run {
   isTrial: boolean;
-  /** Takes fields over that others manage. */
+  /** Takes over fields that other field managers own. */
   isForced?: boolean;
-  /** Nothing more is written after a refusal. */
+  /** Stops writing after the first rejected step. */
   isWhole?: boolean;
   /** The outcomes of an interrupted run of the same steps. What succeeded then is not written again. */
   earlier?: readonly Outcome[];
 }
 
-/** Objects that are applied may need those before them; all others are changed side by side. */
+/**
+ * Runs the steps. Applied objects are written in order, since they may depend on earlier ones; all other steps run
+ * concurrently.
+ */
 export async function runSteps(
   steps: readonly Step[],
   run: Run,
@@ -132,7 +139,10 @@ async function runStep(
   }
 }
 
-/** Can be called again after an error: it then finds out whether the earlier write has happened. */
+/**
+ * Performs the write of a step. It can be called again after an error, and then checks whether the earlier write took
+ * effect.
+ */
 async function write(
   step: Step,
   run: Run,
@@ -141,7 +151,7 @@ async function write(
   const { kind, namespace, name, does } = step;
   const subresource = 'subresource' in does && does.subresource !== undefined ? `/${does.subresource}` : '';
   const path = pathOf(kind, namespace, name) + subresource;
-  // Creating needs no right to read.
+  // The object is not read before a create, so that creating needs no read permission.
   const isRead = does.by !== 'create' || attempt.isSent;
   const live = isRead ? await ask<KubeObject>(path).catch(noneIfMissing) : undefined;
   if (attempt.isSent && hasHappened(step, attempt.before, live))
@@ -159,7 +169,10 @@ function noneIfMissing(error: unknown): undefined {
   throw error;
 }
 
-/** Patches and applies can simply be sent again; these three would be refused the second time. */
+/**
+ * Whether an earlier delete, create or replace took effect. Patches and applies can simply be sent again, but these
+ * three would be rejected the second time.
+ */
 function hasHappened({ does }: Step, before: KubeObject | undefined, live: KubeObject | undefined): boolean {
   if (does.by === 'delete')
     return (
@@ -173,7 +186,7 @@ function hasHappened({ does }: Step, before: KubeObject | undefined, live: KubeO
   return contains(live, object) && (data.length === 0 || contains(live['data'], Object.fromEntries(data)));
 }
 
-/** Whether a stored value has all that was sent; the cluster adds defaults. */
+/** Whether a stored value contains everything that was sent; the cluster may have added defaults. */
 function contains(stored: unknown, sent: unknown): boolean {
   if (sent === null || sent === undefined) return true;
   if (typeof sent !== 'object') return stored === sent;
@@ -215,7 +228,7 @@ async function send(
   }
 }
 
-/** The steps that take back what was done. What cannot be taken back is left out. */
+/** Returns the steps that undo the given outcomes. Changes that cannot be undone are left out. */
 export function undoOf(outcomes: readonly Outcome[]): Step[] {
   return outcomes.toReversed().flatMap(({ step, state, before, after }): Step[] => {
     const place = { kind: step.kind, namespace: step.namespace, name: step.name };
@@ -231,20 +244,23 @@ export function undoOf(outcomes: readonly Outcome[]): Step[] {
   });
 }
 
-/** With these go other objects or data, which do not come back with them. */
+/** The kinds whose deletion also removes other objects or data, which recreating the object does not restore. */
 export const HEAVY = ['Namespace', 'PersistentVolumeClaim', 'PersistentVolume', 'CustomResourceDefinition', 'Node'];
 
-/** What a controller made it makes again by itself. */
+/**
+ * Whether a deleted object can be restored by Undo. Objects with a controller are excluded, since it recreates them
+ * itself.
+ */
 export const isRestorable = (kind: Kind, { metadata }: KubeObject): boolean =>
   !HEAVY.includes(kind.kind) && !metadata.ownerReferences?.some(({ controller }) => controller);
 
-/** The labels by which a Job finds its Pods. The cluster makes new ones for each Job. */
+/** The labels by which a Job finds its Pods. The cluster generates new ones for each Job. */
 const OF_JOB = ['controller-uid', 'batch.kubernetes.io/controller-uid', 'job-name', 'batch.kubernetes.io/job-name'];
 
-/** The object without what the cluster has filled in for the old one. */
+/** Returns the object to recreate, without the fields that the cluster filled in for the old one. */
 function restored({ status: _status, ...object }: KubeObject): KubeObject {
   const { name, namespace, labels, annotations, ownerReferences, finalizers } = object.metadata;
-  // By way of a text, in which undefined fields are left out.
+  // The round trip through JSON drops undefined fields.
   const kept = JSON.stringify({ name, namespace, labels, annotations, ownerReferences, finalizers });
   const metadata = JSON.parse(kept) as KubeObject['metadata'];
   const spec = structuredClone(object.spec);

@@ -13,7 +13,10 @@ export function readable(object: KubeObject): KubeObject {
   return { ...object, metadata: { ...metadata, ...(Object.keys(others).length === 0 ? {} : { annotations: others }) } };
 }
 
-/** The first fields are put into a fixed order, since the API's answers to writes and to watches order them differently. */
+/**
+ * Formats an object as YAML. The first fields get a fixed order, since the API orders them differently in responses to
+ * writes and to watches.
+ */
 export function textOf(object: KubeObject): string {
   const { apiVersion, kind, metadata, ...fields } = readable(object);
   return writeDocument({ apiVersion, kind, metadata, ...fields });
@@ -25,7 +28,7 @@ export interface Mistake {
   message: string;
 }
 
-/** The message with its line number. A mistake at 0 to 1 is about the text as a whole. */
+/** Formats an error with its line number. An error at positions 0 to 1 concerns the text as a whole. */
 export function mistakeText(text: string, { from, to, message }: Mistake): string {
   return from === 0 && to === 1 ? message : `line ${text.slice(0, from).split('\n').length}: ${message}`;
 }
@@ -39,7 +42,7 @@ export interface Parsed {
 /** Parser options for the editor, which shows positions itself. */
 export const EDITED = { ...UNTYPED, prettyErrors: false } as const;
 
-/** Reads a document that was parsed with `EDITED`, as kubectl would. The value is null if there are mistakes. */
+/** Reads a document that was parsed with `EDITED`, as kubectl would. The value is null if there are errors. */
 export function readEdited(document: Document.Parsed): { value: unknown; mistakes: Mistake[] } {
   const mistakes = document.errors.map(({ pos: [from, to], message }) => ({
     from,

@@ -1,4 +1,4 @@
-/** The releases of Helm: what runs, in which version, with which values, and the way back. */
+/** The view of Helm releases: what is running, in which version and with which values, and rollbacks. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { kindOf, pathOf } from '../cluster/kinds.ts';

@@ -1,4 +1,4 @@
-/** One release of Helm: its objects, values and history. */
+/** One Helm release: its objects, values and history. */
 import { writeDocument } from '#src/base/kubernetes-yaml.ts';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -32,7 +32,7 @@ const TABS = [
 const deployedIn = (records: ReadonlyMap<string, Release>): Release[] =>
   [...records.values()].filter(({ info }) => info.status === 'deployed');
 
-/** `revisions`: the newest first. */
+/** Shows one release. `revisions` are sorted newest first. */
 export function ReleaseView({ revisions, tab }: { revisions: readonly Revision[]; tab: string }): JSX.Element {
   const [newest] = revisions as [Revision, ...Revision[]];
   const { namespace, release: name } = newest;
@@ -151,13 +151,16 @@ function Now({ release, deployed }: { release: Release; deployed: readonly Relea
   );
 }
 
-/** An archive that the user has chosen. */
+/** A chart archive that the user has chosen. */
 interface Opened {
   archive: File;
   named?: string;
 }
 
-/** The repositories are outside of the cluster, so they are asked only when the user wants to know. */
+/**
+ * Offers chart versions from the repositories. These are outside the cluster, so they are queried only on the user's
+ * request.
+ */
 function FromRepositories({ chart, open }: { chart: string; open: (opened: Opened) => void }): JSX.Element {
   const [found, setFound] = useState<readonly ChartRepository[]>();
   const [chosen, setChosen] = useState(0);

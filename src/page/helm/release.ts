@@ -21,17 +21,17 @@ export interface Release {
   chart?: {
     metadata?: { name?: string; version?: string; appVersion?: string; description?: string; icon?: string };
     values?: object | null;
-    /** Their contents are in base64. */
+    /** The chart's templates and files, with their contents in base64. */
     templates?: { name: string; data: string }[];
     files?: { name: string; data: string }[];
     schema?: string;
     lock?: object;
   };
-  /** What its user has set, over the values of the chart. */
+  /** The values that the user set, which override those of the chart. */
   config?: object | null;
   manifest?: string;
   hooks?: Partial<Hook>[];
-  /** Helm 4: 'ssa' for server-side apply, 'csa' for a three-way merge, which is also what Helm 3 did. */
+  /** How Helm 4 applied the release: 'ssa' for server-side apply, or 'csa' for a three-way merge, as in Helm 3. */
   apply_method?: string;
 }
 
@@ -40,7 +40,7 @@ const GZIP = [0x1f, 0x8b];
 const through = async (bytes: Uint8Array<ArrayBuffer>, stream: CompressionStream | DecompressionStream) =>
   new Uint8Array(await new Response(new Blob([bytes]).stream().pipeThrough(stream)).arrayBuffer());
 
-/** @throws Error if the Secret holds no release. */
+/** Decodes the release in a Secret. @throws Error if the Secret holds no release. */
 export async function releaseIn({ data }: { data?: Record<string, string> }): Promise<Release> {
   const text = atob(data?.['release'] ?? '');
   const bytes = Uint8Array.fromBase64(text);
@@ -68,7 +68,7 @@ export async function recordOf(release: Release, nowMs: number): Promise<KubeObj
 
 const recordName = (release: string, version: number): string => `${PREFIX}.${release}.v${version}`;
 
-/** All values that a release has: those of its chart, with those of its user over them. A null takes a value away. */
+/** Returns a release's effective values: the chart's, overridden by the user's. A null removes a value. */
 export function allValues({ chart, config }: Release): object {
   const over = (base: unknown, own: unknown): unknown => {
     if (!isRecord(base) || !isRecord(own)) return own === undefined ? base : own;

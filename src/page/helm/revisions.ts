@@ -13,7 +13,7 @@ export interface Revision {
   status: string;
   /** The name of the Secret with the record. */
   record: string;
-  /** Names the record in its present state. Helm rewrites a record whenever its status changes. */
+  /** Identifies the current version of the record. Helm rewrites a record whenever its status changes. */
   key: string;
   atMs: number;
 }
@@ -28,7 +28,7 @@ export const revisionOf = ({ namespace, name, labels, createdMs }: Row): Revisio
   status: labels['status'] ?? '',
 });
 
-/** Records that are read to find the chart versions; each may have a megabyte. */
+/** The maximum number of records read to find the chart versions; each may be a megabyte. */
 const READ_MAX = 200;
 const AT_ONCE = 4;
 
@@ -46,7 +46,7 @@ export function useRecords(revisions: readonly Revision[]): ReadonlyMap<string, 
     const work = async (): Promise<void> => {
       for (let next = left.shift(); next !== undefined && isOpen && secrets !== undefined; next = left.shift()) {
         const { record, namespace, key } = next;
-        // A record that is gone, or that nobody can read, leaves its cells empty.
+        // A record that was deleted or cannot be read leaves its table cells empty.
         const path = pathOf(secrets, namespace, record);
         const found = await persistently(() => ask<{ data?: Record<string, string> }>(path))
           .then(releaseIn)

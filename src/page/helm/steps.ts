@@ -1,4 +1,4 @@
-/** The objects of a release, and the way from one revision to another, as Helm goes it. */
+/** The objects of a Helm release, and the steps from one revision to another, performed as Helm does. */
 import { readDocuments } from '#src/base/kubernetes-yaml.ts';
 import { kindNamed, kindOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/object.ts';
@@ -8,11 +8,14 @@ import { recordOf, type Release } from './release.ts';
 /** Helm's own field manager. With another one, its next server-side apply would conflict with the page's. */
 const HELM = 'helm';
 const KEPT = 'helm.sh/resource-policy';
-/** Whether programs of the chart have to run, which only Helm itself does. */
+/** Whether the chart has hooks for this action, which only Helm itself can run. */
 export const hasHooks = ({ hooks }: Release, act: 'rollback' | 'upgrade'): boolean =>
   (hooks ?? []).some(({ events = [] }) => events.some((event) => [`pre-${act}`, `post-${act}`].includes(event)));
 
-/** The objects of a release in the order in which Helm makes them. Those of kinds that the cluster does not have are named. */
+/**
+ * Returns the objects of a release in the order in which Helm creates them. Objects of kinds that the cluster lacks are
+ * listed in `unknown`.
+ */
 export function objectsOf({ manifest = '', namespace }: Release): { objects: KubeObject[]; unknown: string[] } {
   const unknown: string[] = [];
   const objects = readDocuments(manifest).flatMap((document): KubeObject[] => {
@@ -32,7 +35,7 @@ export function objectsOf({ manifest = '', namespace }: Release): { objects: Kub
 const keyOf = ({ apiVersion = '', kind, metadata }: KubeObject): string =>
   `${apiVersion.split('/').slice(0, -1).join()}/${kind}/${metadata.namespace}/${metadata.name}`;
 
-/** Helm marks what belongs to a release; objects without the marks it leaves to others. */
+/** Adds the marks by which Helm recognizes a release's objects. Helm does not touch objects without them. */
 const marked = (object: KubeObject, { name, namespace }: Release): KubeObject => ({
   ...object,
   metadata: {
@@ -47,8 +50,8 @@ const marked = (object: KubeObject, { name, namespace }: Release): KubeObject =>
 });
 
 /**
- * Makes `next` of a release: its objects, and then Helm's records. `deployed`: what Helm takes for running; after a failed upgrade that is not
- * the newest revision.
+ * Returns the steps that turn a release into `next`: first its objects, then Helm's records. `deployed` are the
+ * revisions that Helm considers running; after a failed upgrade that is not the newest one.
  */
 export async function releaseSteps(
   { now, next, deployed }: { now: Release; next: Release; deployed: readonly Release[] },
@@ -84,7 +87,8 @@ export async function releaseSteps(
       return {
         ...placeOf(object),
         check: (live) => live === undefined || since !== undefined || isOwned(live, now) || notOwned(live, now),
-        // Each release is written the way that Helm wrote it. Both ways keep the fields that others have added.
+        // Each release is applied with the method that Helm used for it. Both methods keep fields that others have
+        // added.
         does:
           next.apply_method === 'ssa'
             ? { by: 'apply', object: wants }
@@ -118,7 +122,10 @@ export const rolledBack = (target: Release): Release => ({
 
 export interface ReleaseChange {
   steps: Step[];
-  /** For Undo: a rollback to the revision that runs now. Empty if that needs hooks, or if none runs. */
+  /**
+   * For Undo: a rollback to the currently running revision. `back` is empty if that needs hooks, or if no revision is
+   * running.
+   */
   release: { key: string; revision: number; back: Step[] };
 }
 

@@ -1,6 +1,6 @@
 /**
- * Upgrades a release from an archive of its chart, which a user has or a repository. The browser makes the objects, as `helm upgrade` does; the cluster sees only these, and the
- * rights of the user hold for each.
+ * Upgrades a release from a chart archive, supplied by the user or by a repository. The browser renders the objects, as
+ * `helm upgrade` does; the cluster sees only those objects, and the user's permissions apply to each.
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -23,7 +23,7 @@ export function Upgrade(props: {
   now: Release;
   deployed: readonly Release[];
   archive: File;
-  /** The chart as Helm's command names it, if the archive is not a file of the user. */
+  /** The chart's name as used on Helm's command line, if the archive came from a repository. */
   named?: string | undefined;
   close: () => void;
 }): JSX.Element {
@@ -120,7 +120,7 @@ export function Upgrade(props: {
 const reasonOf = (error: unknown): string =>
   error instanceof ChartProblem ? error.message.replace(/^./, (letter) => letter.toUpperCase()) : wordsOf(error);
 
-/** The next revision, with its objects. @throws ChartProblem */
+/** Renders the next revision with its objects. @throws `ChartProblem` */
 async function nextOf(
   now: Release,
   { chart, text, cluster }: { chart: Chart; text: string; cluster: Cluster },

@@ -25,7 +25,7 @@ export function Distribution(props: {
   const xs = series.flatMap(({ points }) => points.map(([x]) => x));
   if (xs.length === 0) return <p class="soft">No values.</p>;
   const [low, high] = xs.reduce(([least, most], x) => [Math.min(least, x), Math.max(most, x)], [Infinity, -Infinity]);
-  // Times of failures spread over several magnitudes.
+  // A logarithmic scale is used if needed, since failure times spread over several orders of magnitude.
   const isLog = low > 0 && high > 10 * low;
   const scaled = (value: number): number => (isLog ? Math.log10(value) : value);
   const { width, height, left, bottom, top, right } = SIZE;

@@ -17,7 +17,7 @@ import { firstStep, statesAt, stepBy, walkOf, type Walk } from './walk.ts';
 
 /** The files stay open while the user looks at other views. */
 const opened = new Store<Opened | undefined>(undefined);
-/** All files together. The page holds their text and what is computed from it. */
+/** The maximum total size of the files. The page keeps their text and everything computed from it in memory. */
 const BYTES_MAX = 256 * 1024 * 1024;
 
 export function LaboratoryView(): JSX.Element {
@@ -31,7 +31,7 @@ export function LaboratoryView(): JSX.Element {
         throw new Error('the files are larger than 256 MB; use fewer seeds or a shorter trace');
       const texts = await Promise.all(files.map(async (file) => ({ name: file.name, text: await file.text() })));
       const next = openTexts(texts);
-      // Another trace begins at its own first step, also one with the same title.
+      // The counter makes each newly opened trace start at its own first step, even if it has the same title.
       count.current += 1;
       opened.set(next);
       setProblem('');
@@ -164,7 +164,7 @@ function Figures(props: { label: string; rows: readonly string[][] }): JSX.Eleme
   );
 }
 
-/** The titles are written for terminals: 'MEAN', 'AGAINST electionSpread=1'. */
+/** Converts a title written for terminals, such as 'MEAN' or 'AGAINST electionSpread=1', to sentence case. */
 const sentence = (title: string): string => {
   const [word = '', ...others] = title.split(' ');
   return [
@@ -173,7 +173,7 @@ const sentence = (title: string): string => {
   ].join(' ');
 };
 
-/** Steps that are drawn around the chosen one. */
+/** The number of steps shown around the selected one. */
 const AROUND = 14;
 const LANE = 22;
 const WIDTH = 1_000;

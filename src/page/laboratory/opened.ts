@@ -9,15 +9,15 @@ export interface Text {
   text: string;
 }
 
-/** What the page shows of results: computed once, so that a file with a mistake is refused as a whole. */
+/** The results as the page shows them. They are computed once, so that a malformed file is rejected as a whole. */
 export interface ResultsShown {
   title: string;
   question: string;
   isAsExpected: boolean;
-  /** Undefined when nothing was expected and nothing went wrong. */
+  /** The headline; undefined if nothing was expected and nothing went wrong. */
   headline: string | undefined;
   verdicts: string[];
-  /** The first row of each table has its titles. */
+  /** The tables of figures and differences. The first row of each holds the column titles. */
   figures: string[][];
   differences: string[][];
   measures: { measure: string; variants: { name: string; values: number[] }[] }[];
@@ -26,11 +26,14 @@ export interface ResultsShown {
 
 export type Opened = { kind: 'results'; results: ResultsShown } | { kind: 'trace'; trace: RunTrace };
 
-/** A plot of each measure; the table has all of them. */
+/** The maximum number of measures that get a plot; the table lists all of them. */
 const PLOTS_MAX = 6;
 const FORMAT = 'kontiki-trace-1';
 
-/** Several results are compared. @throws Error with the name of the file that cannot be used. */
+/**
+ * Opens a trace or results files; several results are compared with each other. @throws Error with the name of the file
+ * that cannot be used.
+ */
 export function openTexts(texts: readonly Text[]): Opened {
   const parsed = texts.map(({ name, text }) => ({ name, value: parse(name, text) }));
   const trace = parsed.find(({ value }) => value['format'] === FORMAT);
@@ -51,7 +54,7 @@ export function openTexts(texts: readonly Text[]): Opened {
   try {
     return { kind: 'results', results: shownOf(all.length === 1 ? first.results : merged(all)) };
   } catch (error) {
-    // Faults of the laboratory say what to do; anything else comes from a field that is missing or wrong.
+    // The laboratory's own faults already say what to do; any other error comes from a missing or invalid field.
     if (error instanceof Error && 'code' in error) throw error;
     throw new Error(`${texts.map(({ name }) => name).join(', ')}: the results are incomplete`, { cause: error });
   }
@@ -62,7 +65,7 @@ function parse(name: string, text: string): Record<string, unknown> {
     const value: unknown = JSON.parse(text);
     if (typeof value === 'object' && value !== null) return value as Record<string, unknown>;
   } catch {
-    // The message below says the same of every text that is not a JSON object.
+    // The error below covers every text that is not a JSON object.
   }
   throw new Error(`${name} is not a JSON object: choose a file that \`kontiki lab\` wrote with --json`);
 }
@@ -98,7 +101,7 @@ function shownOf(results: Results): ResultsShown {
 
 const areTexts = (values: readonly unknown[]): boolean => values.every((value) => typeof value === 'string');
 
-/** The page draws each step without checking it again. */
+/** Validates a trace step, so that the page can render it without further checks. */
 function isStep(step: Step | null): boolean {
   if (typeof step !== 'object' || step === null || typeof step.atMs !== 'number') return false;
   if (step.type === 'fault') return areTexts([step.text]);

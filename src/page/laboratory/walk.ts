@@ -1,7 +1,7 @@
-/** What a trace shows at each step: the states of the members over time, and the way from fault to fault. Pure. */
+/** What a trace shows at each step: the members' states over time, and navigation from fault to fault. Pure. */
 import { rowsOf, type MemberState, type Row, type RunTrace } from '#src/lab/trace.ts';
 
-/** A time in which a member had one role. */
+/** A period in which a member had one role. */
 export interface Stretch {
   member: string;
   role: string;
@@ -38,7 +38,7 @@ export function walkOf(trace: RunTrace): Walk {
   return { rows, fromMs, toMs, stretches };
 }
 
-/** The states after a step, by member. */
+/** Returns the state of each member after a step. */
 export function statesAt(rows: readonly Row[], at: number): Map<string, MemberState | undefined> {
   const states = new Map<string, MemberState | undefined>();
   for (const { step } of rows.slice(0, at + 1)) if (step.type === 'state') states.set(step.member, step.state);
@@ -48,7 +48,9 @@ export function statesAt(rows: readonly Row[], at: number): Map<string, MemberSt
 const isFault = ({ step }: Row): boolean => step.type === 'fault';
 const isVerdict = ({ step }: Row): boolean => step.type === 'fault' && step.isVerdict === true;
 
-/** The step that a key leads to, by the keys of `kontiki lab trace`; undefined for other keys. */
+/**
+ * Returns the step that a key press navigates to, with the same keys as `kontiki lab trace`; undefined for other keys.
+ */
 export function stepBy(rows: readonly Row[], at: number, key: string): number | undefined {
   const last = rows.length - 1;
   const within = (to: number): number => Math.max(0, Math.min(last, to));
@@ -65,7 +67,10 @@ export function stepBy(rows: readonly Row[], at: number, key: string): number | 
   return undefined;
 }
 
-/** The trace of a failed run opens at its verdict, any other where all members have reported their first state. */
+/**
+ * Returns the initial step: the verdict for a failed run, otherwise the point where all members have reported their
+ * first state.
+ */
 export function firstStep(rows: readonly Row[]): number {
   const verdict = rows.findLastIndex(isVerdict);
   if (verdict !== -1) return verdict;

@@ -1,4 +1,4 @@
-/** Search in the lines of all containers, also of Pods that are gone. The address has the whole question. */
+/** Searches the logs of all containers, including those of deleted Pods. The whole query is kept in the page's URL. */
 import type { JSX } from 'preact';
 import { useRef, useMemo, useEffect, useState } from 'preact/hooks';
 import { NamespaceSelect, useNamespaces } from '../parts/namespace-select.tsx';
@@ -16,7 +16,7 @@ import { withoutCodes } from '../object/log-text.ts';
 
 type Query = Readonly<Record<string, string>>;
 
-/** As the route has them (docs/metrics.md). */
+/** The line limits, the same as those of the logs route (docs/metrics.md). */
 const LIMIT = { default: 1000, max: 100_000, factor: 10 };
 
 const TIMES = 'a duration such as 30m, 2h or 1d, or a time such as 2026-01-31T09:00:00Z';
@@ -43,7 +43,7 @@ export function LogSearchView(): JSX.Element {
   );
 }
 
-/** Asks when a field is left, and on Enter. */
+/** The search form. It submits when a field loses focus, and on Enter. */
 function Question({ query }: { query: Query }): JSX.Element {
   const form = useRef<HTMLFormElement>(null);
   const text = useRef<HTMLInputElement>(null);
@@ -126,13 +126,13 @@ function countOf({ state, rows, problem }: Found): string {
   return `${lines.toLocaleString('en')} ${lines === 1 ? 'line' : 'lines'}${state === 'following' ? ' so far' : ''}.`;
 }
 
-/** In letters. */
+/** The width of the time column, in characters. */
 const TIME_WIDTH = 26;
 const NAME_WIDTH = { min: 8, max: 60 };
-/** Longer lines continue in the next one. */
+/** The width of the text column, in characters. Longer lines wrap. */
 const TEXT_WIDTH = 60;
 
-/** Lines in the order of time, and between them what happened to their Pods. Only the visible rows exist. */
+/** Shows log lines in time order, interleaved with what happened to their Pods. Only the visible rows are rendered. */
 function LogRows({ rows, isEverywhere }: { rows: readonly Row[]; isEverywhere: boolean }): JSX.Element {
   const columns = useMemo(() => columnsOf(rows, isEverywhere), [rows, isEverywhere]);
   return <LongTable label="Lines" columns={columns} rows={rows} keyOf={({ id }) => String(id)} endsFirst wraps />;
@@ -190,7 +190,7 @@ function Said({ row: { kind, type, text } }: { row: Row }): JSX.Element {
   );
 }
 
-/** An entry of the route's answer (docs/metrics.md). */
+/** An entry in the response of the logs route (docs/metrics.md). */
 interface Entry {
   kind: 'line' | 'event' | 'restart' | 'away';
   time?: string;
@@ -198,16 +198,16 @@ interface Entry {
   pod?: string;
   container?: string;
   node?: string;
-  /** Of an Event. */
+  /** For an Event: its type. */
   type?: string;
   reason?: string;
   text?: string;
-  /** Of a node without an answer. */
+  /** For an unreachable node: the reason. */
   why?: string;
 }
 
 interface Row extends Entry {
-  /** Rises with each row. */
+  /** A sequence number that increases with each row. */
   id: number;
   time: string;
   text: string;
@@ -216,17 +216,17 @@ interface Row extends Entry {
 interface Found {
   state: 'reading' | 'done' | 'following';
   rows: readonly Row[];
-  /** There are older lines. */
+  /** Whether there are older lines that were cut off. */
   isCut: boolean;
   problem: string;
 }
 
-/** Of lines that are followed. Older ones are dropped. */
+/** The maximum number of rows kept while following logs. Older ones are dropped. */
 const ROWS_MAX = 10_000;
 const LINE_CHARACTERS_MAX = 10_000;
 const DRAW_MS = 100;
 const RETRY_MS = 2_000;
-/** Between the lines of one entry. */
+/** The separator between the lines of one entry. */
 const LINE_SEPARATOR = '\u2028';
 const NONE: Found = { state: 'reading', rows: [], isCut: false, problem: '' };
 
@@ -245,7 +245,7 @@ function rowOf(entry: Entry): Row {
   return { ...entry, id: lastId, time, text };
 }
 
-/** The lines that a search finds, and what happened to their Pods; with new ones as they come. */
+/** A hook that returns the lines a search finds and what happened to their Pods, adding new lines as they arrive. */
 function useFound(query: Readonly<Record<string, string>>): Found {
   const [found, setFound] = useState<Found>(NONE);
   const path = questionPath(query);
@@ -264,7 +264,7 @@ function useFound(query: Readonly<Record<string, string>>): Found {
         } catch (error) {
           if (signal.aborted) return;
           setFound((before) => ({ ...before, state: 'done', problem: wordsOf(error) }));
-          // A wrong question stays wrong; a busy node, or one that is away, may answer later.
+          // An invalid query is not retried; a busy or unreachable node may respond later.
           if (error instanceof Refusal && error.status < 429) return;
         }
         await pause(RETRY_MS, signal);
@@ -285,7 +285,7 @@ async function search(path: string, signal: AbortSignal, onFound: OnFound): Prom
   if (!signal.aborted) onFound({ state: 'done', rows: [...entries, ...missing].map(rowOf), isCut, problem: '' });
 }
 
-/** Continues until the answer ends. */
+/** Streams new lines until the response ends. */
 async function follow(path: string, signal: AbortSignal, onFound: OnFound): Promise<void> {
   const answer = await request(path, { accept: '*/*', signal });
   let rows: Row[] = [];

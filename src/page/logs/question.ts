@@ -1,18 +1,20 @@
-/** The search for lines of all Pods, as the page's address has it, and as `GET /telemetry/v1/logs` takes it (docs/metrics.md). */
+/**
+ * The log search query, as it appears in the page's URL and as `GET /telemetry/v1/logs` accepts it (docs/metrics.md).
+ */
 import { ask, Refusal } from '../cluster/request.ts';
 import { Store } from '../parts/store.ts';
 import { viewHref } from '../route.ts';
 
 const PATH = '/telemetry/v1/logs';
-/** The fields that have the same name in the address and in the route. */
+/** The parameters that have the same name in the page's URL and in the route. */
 const SAME = ['pod', 'container', 'node', 'labelSelector', 'since', 'until', 'limit'] as const;
 
-/** Whether this node searches logs, and this user may do so somewhere. */
+/** Whether this node supports log search, and the user may use it in some namespace. */
 export const searchesLogs = new Store(false);
 
 export async function readWhetherSearched(): Promise<void> {
   try {
-    // No node has this name, so none has to search.
+    // The probe uses a node name that cannot exist, so that no node has to search.
     await ask(`${PATH}?node=-&limit=1`);
     searchesLogs.set(true);
   } catch (error) {
@@ -28,7 +30,7 @@ export function questionPath(query: Readonly<Record<string, string>>): string {
     ...Object.fromEntries(SAME.map((name) => [name, query[name]])),
     namespace: query['ns'],
     [query['regexp'] === 'true' ? 'regexp' : 'search']: query['text'],
-    // What is followed has no end.
+    // Following logs has no end time.
     ...(isFollowed(query) ? { follow: 'true', until: undefined } : {}),
   };
   const pairs = Object.entries(given).filter((pair): pair is [string, string] => Boolean(pair[1]));

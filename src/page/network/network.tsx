@@ -1,4 +1,6 @@
-/** The network of the cluster: Services with their endpoints, the ways in from outside, and who may talk to whom. */
+/**
+ * The cluster's network: Services with their endpoints, entry points from outside, and which Pods may talk to which.
+ */
 import type { JSX } from 'preact';
 import type { NetworkNow, Party, Talk, Way, ServiceNow } from '#src/dashboard/network/answer.ts';
 import { Missing, Notice } from '../parts/notice.tsx';
@@ -16,7 +18,7 @@ const EVERY_MS = 5_000;
 interface Part {
   id: string;
   title: string;
-  /** The resource without which this part says nothing. */
+  /** The resource that the user must be able to read for this tab to show anything. */
   needs: string;
   show: (now: NetworkNow, ns: string) => JSX.Element;
 }
@@ -61,7 +63,10 @@ export function NetworkView(): JSX.Element {
   );
 }
 
-/** A component of its own for each question, so that it never shows the answer to another. */
+/**
+ * Shows one tab. Each request path gets its own component instance, so that it never shows the response to another
+ * request.
+ */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
   const { value, problem } = usePolled<NetworkNow>(path, EVERY_MS);
   return (
@@ -131,7 +136,7 @@ function Side({ party: { text, workloads, more } }: { party: Party }): JSX.Eleme
   );
 }
 
-/** The ways into the cluster: addresses that open in the browser, and the Services behind them. */
+/** Lists the entry points into the cluster: URLs that open in the browser, and the Services behind them. */
 function WayList({ ways }: { ways: readonly Way[] }): JSX.Element {
   if (ways.length === 0) return <p class="soft">No Ingresses or Gateway routes.</p>;
   return (
@@ -201,7 +206,7 @@ const WAY_COLUMNS: readonly Column<Way>[] = [
   { title: 'Entry addresses', value: ({ addresses }) => addresses.join(', ') },
 ];
 
-/** Each Service with its ports, and the Pods that answer. */
+/** Lists each Service with its ports and the Pods that serve it. */
 function ServiceList({ services }: { services: readonly ServiceNow[] }): JSX.Element {
   if (services.length === 0) return <p class="soft">There are no Services.</p>;
   return (

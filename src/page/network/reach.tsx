@@ -1,4 +1,4 @@
-/** Asks whether one Pod may reach another, or a Service, and shows the rule that decides. */
+/** Checks whether one Pod may reach another Pod or a Service, and shows the deciding rule. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { NetworkNow, Reach } from '#src/dashboard/network/answer.ts';
@@ -86,7 +86,7 @@ function Choices({ id, names }: { id: string; names: readonly string[] }): JSX.E
   );
 }
 
-/** A name without a namespace is looked for in the chosen one. */
+/** Qualifies a name with the selected namespace, unless it already has one. */
 const placeIn = (text: string, namespace: string): string =>
   text.includes('/') ? text : `${namespace || 'default'}/${text}`;
 

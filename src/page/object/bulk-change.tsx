@@ -125,7 +125,7 @@ function LabelAll(props: Props): JSX.Element {
   );
 }
 
-/** The text as it was when nothing was typed for a moment. */
+/** A hook that debounces text: it returns the value once typing has paused. */
 function useSettled(text: string): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {

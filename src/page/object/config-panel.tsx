@@ -16,7 +16,7 @@ import { useStore } from '../parts/store.ts';
 
 /** Longer values are shown in full only on request, since a megabyte of text takes the browser a while. */
 const TEXT_CHARACTERS_MAX = 4_000;
-/** What the cluster takes for all entries together. */
+/** The cluster's size limit for all entries together. */
 const BYTES_MAX = 1024 * 1024;
 const FIELD_LINES = { min: 3, max: 24 };
 
@@ -28,7 +28,7 @@ interface Proposal {
 
 export function ConfigPanel({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
   useStore(rightsStore);
-  /** The object as it was when the user began to edit, and as they want it. */
+  /** The object as it was when the user began to edit; `edited` is the user's version. */
   const base = useRef(object);
   const [edited, setEdited] = useState<KubeObject>();
   const [proposal, setProposal] = useState<Proposal>();

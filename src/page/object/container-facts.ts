@@ -1,7 +1,7 @@
-/** What a container is made of, in words: its command, variables, mounts and probes. Pure. */
+/** Describes a container's command, variables, mounts and probes as text. Pure. */
 import type { KubeObject } from '../cluster/object.ts';
 
-/** An object that something comes from. */
+/** The object that a variable or mount comes from. */
 export interface From {
   kind: string;
   name: string;
@@ -76,7 +76,7 @@ interface Volume {
 
 const quoted = (word: string): string => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
-/** As it could be typed into a shell; undefined if the image decides. */
+/** Returns the command as it could be typed into a shell; undefined if the image defines it. */
 export function commandText({ command = [], args = [] }: Container): string | undefined {
   const words = [...command, ...args].map(quoted).join(' ');
   if (words === '') return undefined;
@@ -145,7 +145,7 @@ function checkOf({ httpGet, tcpSocket, grpc, exec }: Handler): string {
   return (exec?.command ?? []).map(quoted).join(' ');
 }
 
-/** A sentence for each probe. */
+/** Describes each probe in one sentence. */
 export function probesOf({ startupProbe, readinessProbe, livenessProbe }: Container): string[] {
   const rhythm = ({ periodSeconds = 10 }: Probe): string => `every ${periodSeconds} s`;
   const times = ({ failureThreshold = 3 }: Probe): string =>

@@ -1,4 +1,4 @@
-/** A container at a glance: what runs in it, with which variables and files, and what it uses of what it may. */
+/** A container at a glance: its command, variables and files, and its resource usage against its limits. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { kindOf, pathOf } from '../cluster/kinds.ts';
@@ -11,7 +11,7 @@ import { at } from './facts.tsx';
 import { commandText, mountsOf, probesOf, variableOf, type Container, type From } from './container-facts.ts';
 import { amountOf, type Top } from './usage.ts';
 
-/** `pod`: the Pod, or what a workload makes Pods from. */
+/** Shows a container's details. `pod` is the Pod, or a workload's Pod template. */
 export function ContainerFacts(props: {
   container: Container;
   pod: KubeObject;
@@ -124,7 +124,7 @@ function Origin({ from, namespace }: { from: From | string; namespace: string })
 
 type Variable = ReturnType<typeof variableOf>;
 
-/** Variables that are named while the list is closed. */
+/** The number of variable names shown while the list is collapsed. */
 const NAMED = 4;
 
 /** Values from ConfigMaps are read when the user opens the list; those of Secrets are not read. */
@@ -142,7 +142,7 @@ function Variables(props: { container: Container; pod: KubeObject; namespace: st
   ];
   const maps = useConfigMaps(namespace, isOpen ? names : []);
   if (env.length + envFrom.length === 0) return null;
-  // As for the container, a variable of its own comes before one of the same name from a whole object.
+  // As in the container, an `env` variable takes precedence over one of the same name from `envFrom`.
   const others = envFrom.flatMap(({ prefix = '', configMapRef, secretRef }): Variable[] => {
     const from: From = configMapRef
       ? { kind: 'ConfigMap', name: configMapRef.name }
@@ -193,7 +193,7 @@ function useConfigMaps(namespace: string, names: readonly string[]): ReadonlyMap
       if (kind !== undefined && !read.has(name))
         ask<{ data?: Values }>(pathOf(kind, namespace, name)).then(
           ({ data = {} }) => setRead((before) => new Map([...before, [name, data]])),
-          // One that is missing, or that this user may not read, leaves its values out.
+          // If a ConfigMap is missing or the user may not read it, its values are left out.
           () => undefined,
         );
   }, [names.join()]);

@@ -123,7 +123,8 @@ function Conditions({ of }: { of: KubeObject }): JSX.Element | null {
 
 function Labels({ object }: { object: KubeObject }): JSX.Element {
   const { labels = {}, annotations: all = {}, ownerReferences = [], namespace } = object.metadata;
-  // A copy of the whole object: of a Secret it has the values that users must ask for.
+  // This annotation is hidden because it is a copy of the whole object, and for a Secret it contains the values that
+  // are shown only on request.
   const { 'kubectl.kubernetes.io/last-applied-configuration': _applied, ...annotations } = all;
   return (
     <section class="card">
@@ -217,7 +218,7 @@ function ServicePorts({ service }: { service: KubeObject }): JSX.Element {
 }
 
 const ROWS_MAX = 50;
-/** Columns whose text may continue in the next line. */
+/** The columns whose text may wrap. */
 const WRAPS: Readonly<Record<string, true | 'wide'>> = { Status: true, Message: 'wide' };
 
 /** A short live table inside the view of an object: its Pods, its Events. */

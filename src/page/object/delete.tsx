@@ -18,10 +18,13 @@ export interface Chosen {
   ownerReferences?: Owner[];
 }
 
-/** The uids of one question, as many as fit into an address. */
+/** The number of uids per request, limited by the length of a URL. */
 const ASKED = 100;
 
-/** For heavy kinds the user must type a word: no controller restores them, or much else is deleted with them. */
+/**
+ * The delete dialog. For high-impact kinds the user must type a confirmation word, because no controller restores them
+ * or much else is deleted with them.
+ */
 export function DeleteDialog(props: {
   kind: Kind;
   objects: readonly Chosen[];
@@ -106,7 +109,7 @@ async function alongWith(kind: Kind, objects: readonly Chosen[]): Promise<Along>
           return new URLSearchParams([...own, ['in', place]]);
         });
   const answers: Along[] = [];
-  // One after the other: each reads many objects.
+  // The requests are sent one at a time, because each reads many objects.
   for (const question of questions) answers.push(await ask<Along>(`/ui/api/along?${question.toString()}`));
   const kinds = Map.groupBy(
     answers.flatMap((one) => one.kinds),

@@ -117,7 +117,10 @@ function saidOf(left: number, isRunning: boolean): string {
   return isRunning ? `${countText(left, 'Pod')} left` : `${countText(left, 'Pod')} not evicted`;
 }
 
-/** A Pod gets time to end; one of a StatefulSet comes back under the same name. */
+/**
+ * Waits until the Pod has terminated. The uid is compared, because a StatefulSet's Pod is recreated under the same
+ * name.
+ */
 async function untilGone({ metadata: { namespace, name, uid } }: KubeObject, signal: AbortSignal): Promise<void> {
   const pods = kindOf('', 'pods');
   while (pods !== undefined && !signal.aborted) {

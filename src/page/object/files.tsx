@@ -1,4 +1,7 @@
-/** The files of a container: folders to look into, files to take and to bring. The container's own programs do the work. */
+/**
+ * A file browser for a container: it lists folders, and downloads and uploads files, using the container's own
+ * programs.
+ */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { runIn, type ContainerPlace } from '../cluster/exec.ts';
@@ -17,9 +20,9 @@ import { Table, type Column } from '../parts/table.tsx';
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 const LIST_BYTES_MAX = 4 * 1024 * 1024;
 const SHOWN_MAX = 2_000;
-/** Mode, size, time and name of each file; links count as what they lead to. */
+/** The shell command that prints each file's mode, size, time and name. Symbolic links are followed. */
 const LIST = 'cd -- "$1" && for f in .[!.]* *; do stat -L -c "%f %s %Y %n" -- "$f" 2>/dev/null; done; true';
-/** The shell learns the number of bytes, since it does not see the end of its input. */
+/** The shell command for uploads. It is given the number of bytes, because it never sees the end of its input. */
 const BRING = 'head -c "$2" >"$1"';
 const FOLDER_BITS = 0x4000;
 const TYPE_BITS = 0xf000;
@@ -39,7 +42,7 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
   const [read, setRead] = useState<readonly File[]>();
   const [problem, setProblem] = useState('');
   const [busy, setBusy] = useState('');
-  /** A file that would replace one of the same name. */
+  /** An upload that awaits confirmation, because it would replace a file of the same name. */
   const [asked, setAsked] = useState<globalThis.File>();
   const { name, namespace = '' } = object.metadata;
   const place = { namespace, name, container };
@@ -148,7 +151,7 @@ export function FilesTab({ object }: { object: KubeObject }): JSX.Element {
   );
 }
 
-/** The folders above this one, each to go back to. */
+/** The breadcrumb of parent folders, each of which can be opened. */
 function Path({ folder, open }: { folder: string; open: (folder: string) => void }): JSX.Element {
   const names = folder.split('/').slice(1, -1);
   return (

@@ -1,18 +1,18 @@
-/** The last change that this page made, so that it can be taken back where the user sees its effect. */
+/** The last change that this page made, kept so that the user can undo it in the view that shows its effect. */
 import type { Kind } from '../cluster/kinds.ts';
 import { request } from '../cluster/request.ts';
 import type { Outcome, Step } from '../edit/steps.ts';
 import { Store } from '../parts/store.ts';
 
 export interface LastChange {
-  /** What was done: 'Scaled from 3 to 5'. */
+  /** A summary of the change, such as 'Scaled from 3 to 5'. */
   said: string;
   atMs: number;
   /** The objects that were changed. */
   of: readonly Pick<Outcome, 'step' | 'before' | 'after'>[];
-  /** What takes it back; empty if that is not possible. */
+  /** The steps that undo the change; empty if it cannot be undone. */
   back: readonly Step[];
-  /** The summary describes the whole change, so it is undone at once. */
+  /** Whether Undo runs without a dialog, because the summary already describes the whole change. */
   isQuick: boolean;
   /** `NAMESPACE/NAME` of the Helm release that was upgraded or rolled back. */
   release?: string;
@@ -24,7 +24,7 @@ export const lastChange = new Store<LastChange | undefined>(undefined);
 
 const MERGE = 'application/merge-patch+json';
 
-/** `path` is that of the workload. */
+/** Scales a workload and records the change for Undo. `path` is the workload's API path. */
 export async function scale(of: {
   kind: Kind;
   namespace: string | undefined;

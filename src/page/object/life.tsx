@@ -9,7 +9,10 @@ import { reachable } from '../parts/reachable.ts';
 import { Age } from '../parts/time.tsx';
 import { useWhy, type Step } from './why.tsx';
 
-/** A custom resource may have the same kind name as a resource of Kubernetes, so the group is checked, too. */
+/**
+ * Whether a kind has a lifecycle chart. The group is checked too, because a custom resource may have the same kind name
+ * as a built-in one.
+ */
 export const hasLife = ({ kind, group }: Kind): boolean =>
   kind in lives && (!group.includes('.') || group.endsWith('.k8s.io'));
 
@@ -20,7 +23,7 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
   if (graph === undefined) return <p class="soft">This kind has no lifecycle.</p>;
   const names = new Set(graph.states.map(({ name }) => name));
   const steps = link?.transitions ?? [];
-  // An object that needs nothing has no running actor, so it is in the settled state.
+  // An object with no pending work has no running actor, so it is in the settled state.
   const settled = graph.states.find(({ isSettled }) => isSettled)?.name;
   const actor = link?.actor;
   const past = steps.map(({ to, lifecycleTo = to }) => lifecycleTo).toReversed();
@@ -54,17 +57,19 @@ export function LifeTab({ kind, object }: { kind: Kind; object: KubeObject }): J
 
 type Arrow = Graph['arrows'][number];
 
-/** The source of the transitions that a machine takes in any state. */
+/** The source state of transitions that apply in any state. */
 const ANY_STATE = '*';
 
-/** When a transition is taken; '' for a table, which does not say. */
+/** Describes when a transition is taken; '' for a lifecycle defined as a table, which has no such information. */
 function conditionOf({ from, event, guard }: Arrow, { states }: Graph): string {
   if (event !== undefined) return `${eventText(event) || 'observed'}${guard === undefined ? '' : `, if ${guard}`}`;
   if (guard !== undefined) return `if ${guard}`;
   return states.some(({ name, isChoice }) => name === from && isChoice) ? 'otherwise' : '';
 }
 
-/** All transitions of a machine. Those from one state are in the order in which they are tried. */
+/**
+ * Lists all transitions of a state machine. Transitions from the same state are in the order in which they are tried.
+ */
 function Transitions({ kind, graph }: { kind: string; graph: Graph }): JSX.Element | null {
   if (graph.arrows.every((arrow) => conditionOf(arrow, graph) === '')) return null;
   const actionsOf = ({ to, actions, isEntering }: Arrow): string[] => {
@@ -250,7 +255,8 @@ function layoutOf(graph: Graph, textOf: (state: string) => string): Layout {
     const rows = Math.ceil(inner / columns);
     return { width: columns * (INNER.width + MARGIN) + MARGIN, height: rows * (INNER.height + MARGIN) + MARGIN };
   };
-  // A machine begins by observing, so the transition from any state is drawn from the first. One line stands for all between two states.
+  // A machine starts with an OBSERVED event, so that any-state transition is drawn from the initial state. One line
+  // represents all transitions between two states.
   const drawn = graph.arrows.map(({ from, to, event }) => ({
     from: from === ANY_STATE && event === 'OBSERVED' ? graph.initial : from,
     to,

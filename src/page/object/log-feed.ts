@@ -1,12 +1,15 @@
-/** The logs of several containers in one order, that of their times. Each continues by itself after a restart or a lost connection. */
+/**
+ * Merges the logs of several containers in time order. Each stream resumes automatically after a restart or a lost
+ * connection.
+ */
 import { kindOf, pathOf } from '../cluster/kinds.ts';
 import { pause } from '../cluster/live-table.ts';
 import { linesOf, Refusal, request, wordsOf } from '../cluster/request.ts';
 import { levelOf, withoutCodes, type Level } from './log-text.ts';
 
-/** The most lines that are kept; older ones are dropped. */
+/** The maximum number of lines kept; older ones are dropped. */
 const LINES_MAX = 5_000;
-/** The lines before those that come, shared by all containers. */
+/** The number of existing lines loaded at the start, divided among all containers. */
 const FIRST_LINES = 1_000;
 const FIRST_LINES_MIN = 50;
 const LINE_CHARACTERS_MAX = 10_000;
@@ -22,13 +25,15 @@ export interface Source {
 
 export interface Line {
   id: number;
-  /** With nanoseconds, as the kubelet notes it. */
+  /** The line's timestamp with nanoseconds, as the kubelet records it. */
   time: string;
   source: Source;
-  /** That of the source, by which it has its colour. */
+  /** The index of the line's source, which determines its color. */
   number: number;
   text: string;
-  /** That of the line before, if it names none: a stack trace belongs to its error. */
+  /**
+   * The log level. A line without one inherits the previous line's level, so that a stack trace stays with its error.
+   */
   level: Level | undefined;
 }
 
@@ -40,12 +45,12 @@ export interface Feed {
 }
 
 export interface OpenFeed {
-  /** Reads these, too. The lines of those that are gone stay. */
+  /** Adds sources to read. The lines of sources that no longer exist are kept. */
   want(sources: readonly Source[]): void;
   close(): void;
 }
 
-/** `share`: how many containers there are, so that each gets its part of the first lines. */
+/** Opens a merged log feed. `share` is the number of containers among which the initial lines are divided. */
 export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (feed: Feed) => void): OpenFeed {
   const { isPrevious, share } = of;
   const work = new AbortController();
@@ -53,7 +58,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
   const open = new Map<string, Source>();
   const problems = new Map<Source, string>();
   const ended = new Set<Source>();
-  /** The time of the last line of each, from which its log continues after a lost connection. */
+  /** The time of each source's last line, from which its log resumes after a lost connection. */
   const reached = new Map<Source, string>();
   let lines: Line[] = [];
   let lastId = 0;
@@ -78,7 +83,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
       timestamps: 'true',
       [isPrevious ? 'previous' : 'follow']: 'true',
       ...(container === '' ? {} : { container }),
-      // Whole seconds: the lines of the last one come again.
+      // `sinceTime` has whole seconds only, so the lines of the last second are sent again.
       ...(after === '' ? { tailLines: String(first) } : { sinceTime: `${after.slice(0, 19)}Z` }),
     });
     const answer = await request(`${pathOf(pods, namespace, pod)}/log?${query.toString()}`, { accept: '*/*', signal });
@@ -119,7 +124,7 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
         changed();
         if (status === 403 || status === 404) return;
       }
-      // A container that has not started yet, or starts again, will have a log soon.
+      // A container that has not started yet, or is restarting, will have a log soon, so the request is retried.
       waitMs = reached.get(source) === before ? Math.min(waitMs * 1.5, RETRY_MS_MAX) : RETRY_MS;
       await pause(waitMs, signal);
     }
@@ -141,7 +146,10 @@ export function openFeed(of: { isPrevious: boolean; share: number }, onChange: (
   };
 }
 
-/** Runtimes leave out the last zeros of a time, and times are compared as texts. */
+/**
+ * Splits a line into its time and text. The fraction is padded, because runtimes omit trailing zeros and times are
+ * compared as strings.
+ */
 function timed(line: string): [time: string, text: string] {
   const [whole = '', second = '', fraction = ''] = /^(\d{4}-\S+T[\d:]+)(?:\.(\d+))?Z ?/.exec(line) ?? [];
   return [`${second}.${fraction.padEnd(9, '0')}Z`, line.slice(whole.length)];
@@ -153,10 +161,13 @@ function sentenceOf(error: unknown, { isPrevious, hasBegun }: { isPrevious: bool
   return hasBegun ? `The log stream was interrupted: ${words}` : `No log yet: ${words}`;
 }
 
-/** What is read for a file: all lines of all containers. */
+/** The maximum size of a log download, across all containers. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The whole logs as a file. With several containers each line begins with its time and the names of its Pod and container. */
+/**
+ * Returns the complete logs as a file. With several containers, each line starts with its time and the names of its Pod
+ * and container.
+ */
 export async function fileOf(
   sources: readonly Source[],
   of: { isPrevious: boolean; hasTimes: boolean },

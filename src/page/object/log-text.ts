@@ -1,4 +1,4 @@
-/** What a line of a log says: without terminal codes, its level, and its fields. */
+/** Parses a log line: strips terminal codes, and extracts its level and fields. */
 
 /** Matches escape sequences (ECMA-48), and control characters except tabs and line ends. */
 const CODES =
@@ -8,7 +8,7 @@ export const withoutCodes = (text: string): string => text.replace(CODES, '');
 
 export type Level = 'error' | 'warning' | 'info' | 'debug';
 
-/** The words of common programs for the levels, in lower case. */
+/** The level names that common programs use, in lower case. */
 const WORDS: Readonly<Record<string, Level>> = {
   ...Object.fromEntries(
     ['emerg', 'alert', 'crit', 'critical', 'fatal', 'panic', 'error', 'err'].map((w) => [w, 'error']),
@@ -19,22 +19,25 @@ const WORDS: Readonly<Record<string, Level>> = {
 };
 /** The letters that klog begins its lines with: E0131 09:00:00. */
 const KLOG: Readonly<Record<string, Level>> = { E: 'error', F: 'error', W: 'warning', I: 'info' };
-/** Those of pino and bunyan. */
+/** The numeric levels of pino and bunyan. */
 const NUMBERS: readonly [from: number, level: Level][] = [
   [50, 'error'],
   [40, 'warning'],
   [30, 'info'],
   [0, 'debug'],
 ];
-/** A level is named at the start, next to the time. */
+/** How many characters at the start of a line are searched for a level, which usually appears next to the time. */
 const START_CHARACTERS = 120;
-/** `level=warn`, `"severity":"ERROR"`, `"level":40` */
+/** Matches a level given as a field: `level=warn`, `"severity":"ERROR"`, `"level":40`. */
 const NAMED = /["']?\b(?:level|lvl|severity|loglevel)["']?\s*[:=]\s*["']?(\w+)/i;
-/** In capitals, or in brackets: lower-case "error" also occurs in ordinary messages. */
+/**
+ * Matches a standalone level in capitals or in brackets. A bare lower-case "error" does not count, since it also occurs
+ * in ordinary messages.
+ */
 const ALONE =
   /(?:^|[\s[(|])(EMERG|ALERT|CRIT|CRITICAL|FATAL|PANIC|ERROR|ERR|WARNING|WARN|NOTICE|INFO|DEBUG|TRACE)(?=$|[\s\]):|])|[[(](emerg|alert|crit|critical|fatal|panic|error|warning|warn|notice|info|debug|trace)[\])]/;
 
-/** Undefined if the line names none. */
+/** Returns the log level of a line; undefined if the line has none. */
 export function levelOf(text: string): Level | undefined {
   const [, named] = NAMED.exec(text) ?? [];
   if (named !== undefined) {

@@ -1,4 +1,4 @@
-/** Follows the log of a Pod, or of all Pods of a workload together. No text becomes markup. */
+/** Follows the log of a Pod, or the merged logs of all Pods of a workload. Log text is never interpreted as markup. */
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
@@ -19,7 +19,7 @@ import { containersOf } from './pod-panel.tsx';
 import { podSelectorOf } from './pods-of.ts';
 import { Dialog } from '../parts/dialog.tsx';
 
-/** A browser opens about a hundred streams to a node. */
+/** The maximum number of containers to follow, since a browser opens only about a hundred streams to a node. */
 const SOURCES_MAX = 40;
 const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
 const ALL = '*';
@@ -37,7 +37,7 @@ function WorkloadLogs({ object }: { object: KubeObject }): JSX.Element {
     `&labelSelector=${selector}`,
   );
   useRedraw((redraw) => table.onChange(redraw), [table]);
-  // The newest come first, since they are read if there are too many.
+  // The newest Pods come first, so that they are the ones read if there are too many.
   const names = table.rows.toSorted((a, b) => b.createdMs - a.createdMs).map(({ name }) => name);
   const template = at(object, 'spec', 'template') as KubeObject | undefined;
   if (names.length === 0) return <p class="soft">{table.state === 'loading' ? 'Loading …' : 'No Pods.'}</p>;
@@ -51,7 +51,7 @@ const LEVELS: readonly { title: string; has: readonly (Level | undefined)[] | un
   { title: 'errors', has: ['error'] },
 ];
 
-/** `template`: the Pod, or what a workload makes Pods from; a Service has none. */
+/** Shows the logs of the given Pods. `template` is the Pod or a workload's Pod template; a Service has none. */
 function Logs(props: { pods: readonly string[]; of: KubeObject; template: KubeObject | undefined }): JSX.Element {
   const { pods, of, template } = props;
   const { namespace = '', name, annotations } = of.metadata;
@@ -166,7 +166,7 @@ function Choice(props: {
   );
 }
 
-/** Leads to the lines of Pods that are gone, where the cluster keeps them. */
+/** A link to the log search, which has the lines of deleted Pods if the cluster keeps logs. */
 function Older(props: { namespace: string; pod: string | undefined; labels: string | undefined }): JSX.Element | null {
   const { namespace: ns, pod, labels: labelSelector } = props;
   if (!useStore(searchesLogs)) return null;
@@ -175,7 +175,10 @@ function Older(props: { namespace: string; pod: string | undefined; labels: stri
 
 const NOTHING: Feed = { lines: [], problems: [], isEnd: false };
 
-/** `choice` is what the user has chosen: then all is read again. Pods that come later are added to those that are read. */
+/**
+ * A hook for the merged log feed. When `choice`, the user's selection, changes, everything is read again. Pods that
+ * appear later are added to the feed.
+ */
 function useFeed(sources: readonly Source[], choice: string, isPrevious: boolean): Feed {
   const [feed, setFeed] = useState(NOTHING);
   const open = useRef<OpenFeed>(undefined);
@@ -190,7 +193,7 @@ function useFeed(sources: readonly Source[], choice: string, isPrevious: boolean
   return feed;
 }
 
-/** Lines that are drawn together, so that new ones cost nothing for existing ones. */
+/** The number of lines rendered as one block, so that new lines do not re-render existing ones. */
 const PART_LINES = 200;
 const COLOURS = 8;
 
@@ -199,10 +202,10 @@ interface Part {
   element: JSX.Element;
 }
 
-/** The lines of a log. An expanded line is shown whole, and JSON as fields. */
+/** Renders the lines of a log. An expanded line is shown in full, with JSON as fields. */
 function LogLines(props: {
   lines: readonly Line[];
-  /** Each line begins with the name of its Pod, in the colour of that Pod. */
+  /** Whether each line starts with the name of its Pod, in that Pod's color. */
   isNamed: boolean;
   hasTimes: boolean;
   isWrapped: boolean;
@@ -221,7 +224,7 @@ function LogLines(props: {
   const click = (event: MouseEvent): void => {
     // The user is selecting text to copy.
     if (getSelection()?.isCollapsed === false) return;
-    // The log continues while no line has the focus.
+    // The focus moves to the log itself, because it only keeps scrolling while no line has the focus.
     ref.current?.focus({ preventScroll: true });
     setOpened(lineOf(event.target));
   };
@@ -260,7 +263,7 @@ function LogLines(props: {
   );
 }
 
-/** The line above or below; from the log itself the last one that can be seen. */
+/** Returns the line above or below. Starting from the log itself, it returns the last visible line. */
 function neighbourOf(log: HTMLElement, from: HTMLElement, isUp: boolean): HTMLElement | null {
   if (from === log) {
     const { left, bottom } = log.getBoundingClientRect();
@@ -272,7 +275,7 @@ function neighbourOf(log: HTMLElement, from: HTMLElement, isUp: boolean): HTMLEl
   return (next ?? (isUp ? beside?.lastElementChild : beside?.firstElementChild) ?? null) as HTMLElement | null;
 }
 
-/** Takes over the parts that have not changed. */
+/** Splits the lines into blocks, reusing the blocks that have not changed. */
 function partsOf(lines: readonly Line[], before: readonly Part[]): Part[] {
   const known = new Map(before.map((part) => [part.lines[0], part]));
   const parts: Part[] = [];
@@ -292,7 +295,7 @@ function partsOf(lines: readonly Line[], before: readonly Part[]): Part[] {
   return parts;
 }
 
-/** The last part grows until it is full. */
+/** Whether a block is complete. The last block grows until it is full. */
 const isFull = (
   part: Part,
   lines: readonly Line[],

@@ -1,7 +1,7 @@
 /**
- * A shell on a node: the terminal of a Pod that sees the whole machine. A Job makes the Pod, so that nothing stays: the shell ends with the
- * connection, the Job with the shell, and the cluster removes both. Should the connection hang, the Job ends by a deadline that the page
- * moves on as long as it is open.
+ * A shell on a node: the terminal of a Pod that has access to the whole machine. The Pod is created by a Job so that
+ * nothing is left behind: the shell exits with the connection, the Job finishes with the shell, and the cluster removes
+ * both. If the connection hangs, the Job ends at a deadline that the page keeps extending while it is open.
  */
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
@@ -16,17 +16,17 @@ import { useStore } from '../parts/store.ts';
 import { at } from './facts.tsx';
 import { openShell } from './terminal.tsx';
 
-/** Only administrators make Pods there, and it usually allows privileged ones. */
+/** The namespace of the shell Pod. Only administrators create Pods there, and it usually allows privileged ones. */
 const NAMESPACE = 'kube-system';
 const IMAGE = 'busybox:stable';
 const CONTAINER = 'shell';
 const LOOK_MS = 500;
-/** For the image, which the node may have to fetch. */
+/** The start timeout, which allows for the node pulling the image. */
 const START_MS_MAX = 120_000;
 const DEADLINE_SECONDS = 300;
 const NOT_FOUND = 404;
 const MOVE_MS = 60_000;
-/** Containers of this runtime are processes of the machine already, with the rights of the node. */
+/** Containers of this runtime are already host processes, with the node's privileges. */
 const OWN_RUNTIME = 'kontiki-process:';
 
 const jobOn = (node: KubeObject, image: string): KubeObject => ({
@@ -152,7 +152,10 @@ export function NodeShellTab({ node }: { node: KubeObject }): JSX.Element {
   );
 }
 
-/** Resolves with the name of the Pod when its shell runs. The Job goes when the signal is aborted. */
+/**
+ * Starts the shell Job, and resolves with the name of its Pod when the shell is running. The Job is deleted when the
+ * signal is aborted.
+ */
 async function startedOn(
   node: KubeObject,
   image: string,
@@ -161,7 +164,7 @@ async function startedOn(
   const jobs = kindOf('batch', 'jobs');
   const pods = kindOf('', 'pods');
   if (jobs === undefined || pods === undefined) throw new Error('The cluster has no Jobs.');
-  // The controller of the Job would meet a refusal where nobody looks.
+  // The Pod is tried as a dry run first, because a rejection during the Job controller's create would go unnoticed.
   const trial = { apiVersion: 'v1', kind: 'Pod', metadata: { generateName: 'shell-' }, spec: podSpec(node, image) };
   await request(`${pathOf(pods, NAMESPACE)}?dryRun=All`, { method: 'POST', body: trial, signal });
   const job = await ask<KubeObject>(pathOf(jobs, NAMESPACE), { method: 'POST', body: jobOn(node, image) });
@@ -175,7 +178,7 @@ async function startedOn(
   const remove = (): void => {
     clearInterval(timer);
     const body = { kind: 'DeleteOptions', apiVersion: 'v1', propagationPolicy: 'Background' };
-    // It may be gone already: the cluster removes it after the shell.
+    // The Job may already be deleted, since the cluster removes it after the shell exits.
     request(path, { method: 'DELETE', body }).catch(() => undefined);
   };
   if (signal.aborted) remove();
@@ -198,7 +201,7 @@ async function startedOn(
   throw new Error(`The shell did not start within ${START_MS_MAX / 60_000} minutes.`);
 }
 
-/** A Job that has failed is deleted at once. */
+/** Whether the Job has ended. A missing Job counts as ended, because a failed Job is deleted at once. */
 async function hasEnded(path: string, signal: AbortSignal): Promise<boolean> {
   try {
     const job = await ask<KubeObject>(path, { signal });
@@ -210,7 +213,7 @@ async function hasEnded(path: string, signal: AbortSignal): Promise<boolean> {
   }
 }
 
-/** The Job and its Pod are gone by now, but their Events stay. */
+/** Returns why the shell failed. The Job and its Pod have been deleted by now, but their Events remain. */
 async function failureOf(job: KubeObject, pod: KubeObject | undefined): Promise<string> {
   const { items } = await ask<{ items: { message?: string; involvedObject: { name?: string } }[] }>(
     `/api/v1/namespaces/${NAMESPACE}/events?fieldSelector=type%3DWarning`,

@@ -95,7 +95,7 @@ export function ObjectView({ kind, place, tab }: { kind: Kind; place: Place; tab
   const { object, state, problem } = live ?? {};
   const tabs = object === undefined ? [] : tabsOf(kind, object);
   const hasHistory = useStore(searchesLogs) && kind.kind === 'Pod' && kind.group === '';
-  // The log of a Pod ends with it; the history of its node has the lines.
+  // A deleted Pod has no log, so the link leads to the node's log history instead.
   const hrefOf = (id = ''): string =>
     id === 'logs' && state === 'deleted' && hasHistory ? podLogsHref(place) : objectHref(kind, place, id);
   const open = (id = ''): void => go(hrefOf(id));
@@ -210,7 +210,7 @@ interface Button {
 /** The actions for an object. Those that the user may not take are shown, but disabled. */
 function Actions({ kind, object }: { kind: Kind; object: KubeObject }): JSX.Element {
   useStore(rightsStore);
-  // Rights are asked for again from time to time, also for an object that does not change.
+  // Permissions are refreshed periodically, even if the object does not change.
   useStore(now);
   const [open, setOpen] = useState<Open>();
   const { namespace = '', name } = object.metadata;

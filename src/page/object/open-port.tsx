@@ -22,7 +22,7 @@ export function OpenPort(props: Props): JSX.Element {
       const query = new URLSearchParams({ namespace, pod: target.pod, port: String(target.port) });
       const door = await ask<Door>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
       const address = `https://${location.hostname}:${door.port}${door.path}`;
-      // Its page gets no way back to this one.
+      // `noopener` keeps the opened page from accessing this one.
       open(address, '_blank', 'noopener');
       setSaid('');
     } catch (error) {
@@ -55,7 +55,7 @@ interface EndpointSlice {
   endpoints?: { conditions?: { ready?: boolean }; targetRef?: { kind?: string; name?: string } }[] | null;
 }
 
-/** One ready Pod of a Service, as `kubectl port-forward` chooses one. */
+/** Picks one ready Pod of a Service, as `kubectl port-forward` does. */
 async function endpointOf(of: {
   namespace: string;
   service: string;

@@ -6,7 +6,7 @@ import type { KubeObject } from '../cluster/live-object.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
 import type { Patch } from './patches.ts';
 
-/** By the title of the action. */
+/** The confirmation text for each action, keyed by the action's title. */
 const DONE: Readonly<Record<string, string>> = {
   Restart: 'Restarted',
   Pause: 'Paused',
@@ -18,7 +18,7 @@ const DONE: Readonly<Record<string, string>> = {
 
 export function PatchDialog(props: { kind: Kind; object: KubeObject; patch: Patch; close: () => void }): JSX.Element {
   const { kind, object, patch, close } = props;
-  // Made once: it may contain the time.
+  // The patch is built only once, because it may contain the current time.
   const [body] = useState(patch.body);
   const { namespace, name } = object.metadata;
   return (

@@ -1,4 +1,4 @@
-/** The containers of a Pod, or of those that a workload makes: their state, and what they are made of. */
+/** The containers of a Pod or of a workload's Pod template: their state and configuration. */
 import type { JSX } from 'preact';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { Command } from '../parts/command.tsx';
@@ -22,7 +22,7 @@ interface ContainerStatus {
 
 const USED_EVERY_MS = 15_000;
 const FIELDS = ['containers', 'initContainers', 'ephemeralContainers'] as const;
-/** What a container is for that is none of the usual ones. */
+/** The label shown for each special type of container. */
 const ROLES: Readonly<Record<(typeof FIELDS)[number], string>> = {
   containers: '',
   initContainers: 'init container',
@@ -76,7 +76,7 @@ export function PodPanel({ pod }: { pod: KubeObject }): JSX.Element {
   );
 }
 
-/** What each new Pod of a workload gets. */
+/** Shows a workload's Pod template. */
 export function TemplatePanel({ object }: { object: KubeObject }): JSX.Element | null {
   const template = (at(object, 'spec', 'jobTemplate', 'spec', 'template') ?? at(object, 'spec', 'template')) as
     | KubeObject

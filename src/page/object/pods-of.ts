@@ -9,7 +9,7 @@ interface Selector {
 const WORKLOADS = ['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job', 'ReplicationController', 'Service'];
 const OPERATORS: Record<string, string> = { In: 'in', NotIn: 'notin' };
 
-/** Returns undefined if the object has no Pods. */
+/** Returns the label selector for an object's Pods; undefined if the object has no Pods. */
 export function podSelectorOf({ kind = '', spec }: KubeObject): string | undefined {
   if (!WORKLOADS.includes(kind)) return undefined;
   const selector = spec?.['selector'] as Selector | Record<string, string> | undefined;

@@ -8,7 +8,7 @@ import { Notice } from '../parts/notice.tsx';
 import { useJobsOf } from './cron-jobs.tsx';
 import { at } from './facts.tsx';
 
-/** With the suffix, the name of the Job still fits into a label value. */
+/** The maximum length of the name's prefix, so that the Job's name with its suffix still fits into a label value. */
 const PREFIX_CHARACTERS_MAX = 48;
 
 export function RunNowDialog(props: { jobs: Kind; cronJob: KubeObject; close: () => void }): JSX.Element {

@@ -39,7 +39,7 @@ export function ScaleDialog(props: { kind: Kind; object: KubeObject; close: () =
             max={REPLICAS_MAX}
             value={text}
             autoFocus
-            // What the user types first takes the place of the old number.
+            // The old number is selected, so that typing replaces it.
             onFocus={({ currentTarget }) => currentTarget.select()}
             onInput={({ currentTarget }) => setText(currentTarget.value)}
           />

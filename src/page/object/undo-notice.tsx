@@ -1,4 +1,4 @@
-/** Says what was just changed here, and takes it back. */
+/** Shows the change that was just made here, with an Undo button. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { pathOf, type Kind } from '../cluster/kinds.ts';
@@ -12,7 +12,7 @@ import { lastChange, scale, type LastChange } from './last-change.ts';
 /** After this long the undo is no longer offered: the user has moved on. */
 const OFFERED_MS = 15 * 60_000;
 
-/** The page that offers Undo: that of a Helm release, of one object (`uid`), or a list of a kind. */
+/** The page that offers Undo: a Helm release, one object (`uid`), or the list of a kind. */
 type Place = { release: string; revision: number } | { kind: Kind; uid?: string | undefined };
 
 export function TakeBack(place: Place): JSX.Element | null {
@@ -74,7 +74,7 @@ function belongsTo(change: LastChange, place: Place): boolean {
 
 const NAMES_MAX = 3;
 
-/** What was done, and to which objects. */
+/** Describes the change and the objects that it affected. */
 function summaryOf({ said, of, release }: LastChange): string {
   if (release !== undefined) return said;
   const names = of.map(

@@ -14,7 +14,7 @@ export function UsagePanel({ object }: { object: KubeObject }): JSX.Element | nu
   if (usage === undefined || usage.times.length === 0) return null;
   const { times, cores, bytes, hasHistory } = usage;
   const isMeasured = [cores, bytes].some((values) => values.some((value) => value !== null));
-  // An empty chart says less than these words.
+  // A message is more informative than an empty chart.
   if (!isMeasured)
     return (
       <section class="card usage">
@@ -54,7 +54,7 @@ function Chart(props: {
         cursor: { show: false },
         scales: { y: { range: (_chart, _min, max) => [0, Math.max(max * 1.15, Number.MIN_VALUE)] } },
         axes: [{ show: false }, { show: false }],
-        // Read at each drawing, since users change between light and dark.
+        // The color is read on every draw, because users switch between light and dark themes.
         series: [
           {},
           {

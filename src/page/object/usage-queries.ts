@@ -1,4 +1,4 @@
-/** What a chart asks the cluster's metrics (docs/reference/metrics.md lists their series). */
+/** The PromQL queries of the usage charts (docs/reference/metrics.md lists their series). */
 import { metricRoots } from '../cluster/metric-roots.ts';
 
 interface Named {
@@ -6,9 +6,12 @@ interface Named {
   metadata: { name: string; namespace?: string };
 }
 
-/** The letters of the names that controllers make up. Without vowels, they are seldom a part of another workload's name. */
+/**
+ * The characters in the name suffixes that controllers generate. They contain no vowels, so they are rarely part of
+ * another workload's name.
+ */
 const MADE_UP = '[b-df-hj-np-tv-xz2456789]';
-/** The ends of names that the controllers give to Pods. */
+/** The pattern of the suffix that each kind's controller appends to Pod names. */
 const PODS_OF: Readonly<Record<string, string>> = {
   Pod: '',
   Deployment: `-${MADE_UP}{1,10}-${MADE_UP}{5}`,
@@ -19,9 +22,9 @@ const PODS_OF: Readonly<Record<string, string>> = {
 };
 
 export interface UsageQueries {
-  /** Where to ask: the first that the user may ask answers. */
+  /** The query paths to try in order; the first one that the user may query is used. */
   roots: readonly string[];
-  /** PromQL for processors in use, and for bytes of memory. */
+  /** The PromQL queries for CPU cores in use and for bytes of memory. */
   cores: string;
   bytes: string;
 }
@@ -34,12 +37,13 @@ export function usageQueries({ kind = '', metadata }: Named): UsageQueries {
     const node = `job="node-exporter",instance="${name}"`;
     return {
       roots: metricRoots(''),
-      // A processor that waits for a disk, or that another machine has, does not work.
+      // Time spent waiting for a disk, or stolen by another virtual machine, does not count as usage.
       cores: `sum(rate(node_cpu_seconds_total{${node},mode!~"idle|iowait|steal"}[2m]))`,
       bytes: `sum(node_memory_MemTotal_bytes{${node}}-node_memory_MemAvailable_bytes{${node}})`,
     };
   }
-  // Names have dots, which a regular expression takes for any letter. The series without a container are sums of a Pod.
+  // Dots in names are escaped for the regular expression. Series without a container label are excluded, since they are
+  // totals for a Pod.
   const pods = `${name.replaceAll('.', '[.]')}${PODS_OF[kind] ?? ''}`;
   const containers = `{job="kubelet",namespace="${namespace}",pod=~"${pods}",container!=""}`;
   return {

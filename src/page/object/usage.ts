@@ -10,7 +10,7 @@ import { podSelectorOf } from './pods-of.ts';
 import { usageQueries } from './usage-queries.ts';
 
 export interface Usage {
-  /** Seconds since 1970. */
+  /** The sample times, in seconds since 1970. */
   times: number[];
   cores: (number | null)[];
   bytes: (number | null)[];
@@ -20,7 +20,7 @@ export interface Usage {
 const HOUR_SECONDS = 3600;
 const STEP_SECONDS = 30;
 const EVERY_MS = 10_000;
-/** The most samples that are kept of those that the page takes itself. */
+/** The maximum number of samples kept when the page collects them itself. */
 const SAMPLES_MAX = 360;
 export const TOP = '/apis/metrics.k8s.io/v1beta1';
 
@@ -38,7 +38,8 @@ export function useUsage(object: KubeObject): Usage | undefined {
         if (isOpen) setUsage(kept);
       } catch (error) {
         if (isClosed(error) && kept.hasHistory) {
-          // No metrics are kept here, or this user may not read them: then there is what `kubectl top` has.
+          // The cluster keeps no metrics, or this user may not read them, so the page falls back to the data behind
+          // `kubectl top`.
           kept = { times: [], cores: [], bytes: [], hasHistory: false };
           waitMs = 0;
         } else if (error instanceof Refusal && error.status === 403) return;
@@ -79,7 +80,7 @@ interface Sample {
   bytes: number;
 }
 
-/** An answer of metrics.k8s.io: an object, or a list of them. */
+/** A response from metrics.k8s.io: an object, or a list of objects. */
 export interface Top {
   metadata?: { name?: string; namespace?: string };
   usage?: { cpu?: string; memory?: string };
@@ -107,7 +108,7 @@ async function sampleOf(object: KubeObject): Promise<Sample> {
 
 const UNITS: Record<string, number> = { n: 1e-9, u: 1e-6, m: 1e-3, Ki: 1024, Mi: 1024 ** 2, Gi: 1024 ** 3 };
 
-/** Reads a quantity of processors or bytes, such as 250m or 64Mi. */
+/** Parses a CPU or memory quantity, such as 250m or 64Mi. */
 export function amountOf(quantity = '0'): number {
   const [, number = '0', unit = ''] = /^([\d.]+)([a-zA-Z]*)$/.exec(quantity) ?? [];
   return Number(number) * (UNITS[unit] ?? 1);

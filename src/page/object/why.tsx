@@ -22,7 +22,7 @@ export interface Step {
   cause?: string;
 }
 
-/** The answer of GET /cluster/v1/why (src/node/health/why/why.ts). */
+/** The response of GET /cluster/v1/why (src/node/health/why/why.ts). */
 export interface Explanation {
   chain: {
     kind: string;
@@ -68,7 +68,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
         </span>
       </section>
     );
-  // So is a Job whose Pods are at work.
+  // A Job whose Pods are running is healthy too, although it waits.
   const isRunningJob =
     chain.at(-1)?.kind === 'Job' && value?.remedy === undefined && chain.at(-1)?.warning === undefined;
   return (
@@ -118,13 +118,16 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
   );
 }
 
-/** A Pod's state is also Running while its containers fail again and again; then another text is shown. */
+/**
+ * Returns the state to display. A Pod is also Running while its containers keep failing, and is then shown as not
+ * ready.
+ */
 const wordsOf = (state: string, waitsFor?: string): string =>
   state === 'Running' && waitsFor !== undefined ? 'Not ready' : state || 'Unknown';
 
 const COMMAND = /^(kubectl|kontiki) /;
 
-/** Remedies mark commands with backquotes, as Markdown does. */
+/** Renders a remedy, in which commands are marked with backticks as in Markdown. */
 export function Code({ text }: { text: string }): JSX.Element {
   return (
     <>
@@ -137,11 +140,11 @@ export function Code({ text }: { text: string }): JSX.Element {
 }
 
 const LINES = 8;
-/** These patterns match how `why` describes a container that restarts again and again, and one that has ended for good. */
+/** Patterns for how `why` describes a container that keeps restarting, and one that has terminated for good. */
 const AGAIN = /container (\S+): CrashLoopBackOff/;
 const ENDED = /container (\S+) (?:exited with code|ended with)/;
 
-/** Shows the last log lines of a container that has ended, since they usually name the reason. */
+/** Shows the last log lines of a terminated container, since they usually give the reason. */
 function LastWords(props: { namespace: string; pod: string; state: string; waitsFor: string }): JSX.Element | null {
   const { namespace, pod, state, waitsFor } = props;
   const [, again] = AGAIN.exec(waitsFor) ?? [];

@@ -1,4 +1,4 @@
-/** Keeps a box at its end while text is added, until the user scrolls up to read. */
+/** Keeps a scroll box at its bottom while text is added, until the user scrolls up to read. */
 import type { RefObject } from 'preact';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 
@@ -6,8 +6,8 @@ import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 const NEAR_PX = 24;
 
 /**
- * Returns a function for the box's scroll events. Those arrive late, when more text may have been added, so the distance from
- * the end is unreliable: only scrolling up stops following.
+ * Returns the handler for the box's scroll events. These arrive late, when more text may have been added, so the
+ * distance from the bottom is unreliable; only scrolling up stops the following.
  */
 export function useAtEnd(ref: RefObject<HTMLElement | null>, content: unknown, isOn = true): () => void {
   const isAtEnd = useRef(true);

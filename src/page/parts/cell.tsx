@@ -1,4 +1,7 @@
-/** The text of a cell as the server sends it, made live: ages count on, states get their sign, names lead to their objects. */
+/**
+ * Renders a table cell from the server's text: ages keep counting, states get their icon, and names link to their
+ * objects.
+ */
 import type { JSX } from 'preact';
 import type { Kind } from '../cluster/kinds.ts';
 import { durationMsOf, type Row } from '../cluster/live-table.ts';
@@ -9,11 +12,11 @@ import { Age } from './time.tsx';
 export const LAST_SEEN = 'Last Seen';
 /** Columns whose text is an age. */
 const AGES = [LAST_SEEN, 'First Seen', 'Last Schedule'];
-/** Columns whose text is a state in the words of Kubernetes. */
+/** Columns whose text is a Kubernetes status. */
 const STATES = ['Status', 'Ready', 'Phase', 'State', 'Type'];
-/** "3 (5m ago)": restarts, and the time since the last one. */
+/** Matches "3 (5m ago)": the number of restarts, and the time since the last one. */
 const RESTARTS = /^(\d+) \((\S+) ago\)$/;
-/** What the server writes into a column without a value. */
+/** Matches the server's placeholder for a cell without a value. */
 const NONE = /^<none>$/;
 
 export const isState = (column: string): boolean => STATES.includes(column);

@@ -1,4 +1,4 @@
-/** A command to run elsewhere, in one line, and ready to copy. */
+/** Shows a one-line command to run elsewhere, with a copy button. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { reachable } from './reachable.ts';
@@ -17,7 +17,7 @@ export function Command({ text }: { text: string }): JSX.Element {
       <span class="scroll-x" ref={reachable}>
         <code>{text}</code>
       </span>
-      {/* Browsers give the clipboard to pages with HTTPS only. */}
+      {/* Browsers allow clipboard access only on HTTPS pages. */}
       {isSecureContext && (
         <button type="button" class="quiet" aria-label={`Copy: ${text}`} onClick={() => void copy()}>
           {isCopied ? 'Copied' : 'Copy'}

@@ -1,4 +1,4 @@
-/** A window over the page. The browser keeps the focus inside and closes it with Escape. */
+/** A modal dialog. The browser keeps the focus inside it and closes it on Escape. */
 import type { ComponentChildren, JSX } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { kindNamed } from '../cluster/kinds.ts';
@@ -14,13 +14,13 @@ export function Dialog(props: {
   const { title, children, close, size = 'small' } = props;
   const ref = useRef<HTMLDialogElement>(null);
   const id = useId();
-  // At once, so that the letters which follow the key for it are typed into it.
+  // The dialog opens synchronously, so that keys typed right after its shortcut go into it.
   useLayoutEffect(() => {
     const before = document.activeElement;
     const dialog = ref.current;
     dialog?.showModal();
     return () => {
-      // While it is open, nothing outside of it can have the focus.
+      // The dialog is closed first, because nothing outside it can get the focus while it is open.
       dialog?.close();
       if (before instanceof HTMLElement) before.focus({ preventScroll: true });
     };
@@ -57,7 +57,7 @@ export interface TabLink {
   href: string;
 }
 
-/** The parts of a view, as links, so that users can send each other one of them. */
+/** The tabs of a view. They are links, so that users can share a specific tab. */
 export function Tabs({
   label,
   tabs,
@@ -78,7 +78,7 @@ export function Tabs({
   );
 }
 
-/** A link to an object, with its name. The name stays text, whatever it contains. */
+/** A link to an object, with its name. The name is always rendered as plain text. */
 export function ObjectLink(props: {
   kind: string;
   apiVersion?: string | undefined;

@@ -5,7 +5,7 @@ export function FileButton(props: {
   children: ComponentChildren;
   accept?: string;
   isMany?: boolean;
-  /** What a screen reader says, where the text alone is not enough. */
+  /** The label for screen readers, if the visible text is not enough. */
   label?: string;
   isQuiet?: boolean;
   open: (files: File[]) => void;
@@ -22,7 +22,8 @@ export function FileButton(props: {
         multiple={isMany}
         onChange={({ currentTarget }) => {
           const files = [...(currentTarget.files ?? [])];
-          // Otherwise the browser says nothing when the same file is chosen again, after the user has written it again.
+          // The value is reset; otherwise the browser fires no event when the user picks the same file again after
+          // editing it.
           currentTarget.value = '';
           open(files);
         }}

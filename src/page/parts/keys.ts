@@ -3,7 +3,10 @@ import { useEffect } from 'preact/hooks';
 
 const TYPING = 'input, textarea, select, [contenteditable=true], .xterm, .cm-editor';
 
-/** Shortcuts are ignored while the user types in a field, and if they belong to the browser. */
+/**
+ * A hook that registers keyboard shortcuts. They are ignored while the user types in a field, and if they belong to the
+ * browser.
+ */
 export function useKeys(keys: Record<string, (() => void) | undefined>, of: readonly unknown[]): void {
   useEffect(() => {
     let before = '';

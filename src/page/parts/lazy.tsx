@@ -7,7 +7,7 @@ import { Notice } from './notice.tsx';
 export function Later<Props extends object>(of: {
   load: () => Promise<ComponentType<Props>>;
   props: Props;
-  /** The part is not essential: nothing is shown while it is loading, or if it cannot be loaded. */
+  /** Marks a non-essential component: nothing is shown while it is loading, or if it cannot be loaded. */
   isQuiet?: boolean;
 }): JSX.Element | null {
   const [part, setPart] = useState<{ view?: ComponentType<Props>; isLost?: true }>({});

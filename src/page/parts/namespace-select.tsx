@@ -9,7 +9,10 @@ import { useRedraw } from './store.ts';
 const NAMESPACES = '/api/v1/namespaces';
 const OWN_EVERY_MS = 60_000;
 
-/** `own`: the user may not list the namespaces, and may see something in these. */
+/**
+ * A hook that returns the namespace names. `own` is set if the user may not list Namespaces, and holds those in which
+ * the user may see something.
+ */
 export function useNamespaces(): { names: readonly string[]; own: readonly string[] | undefined } {
   const table = tableOf(NAMESPACES);
   useRedraw((redraw) => table.onChange(redraw), [table]);
@@ -20,7 +23,7 @@ export function useNamespaces(): { names: readonly string[]; own: readonly strin
 export function NamespaceSelect(props: {
   names: readonly string[];
   chosen: string;
-  /** Its name in a form. */
+  /** The field's name in a form. */
   name?: string;
   change?: (namespace: string) => void;
 }): JSX.Element {
@@ -42,7 +45,9 @@ export function NamespaceSelect(props: {
   );
 }
 
-/** Goes to the same view of another namespace. `of`: what is listed there, by default Pods. */
+/**
+ * A selector that switches to the same view in another namespace. `of` is the resource listed there, by default Pods.
+ */
 export function NamespaceChoice(props: {
   chosen: string;
   hrefOf: (namespace: string) => string;
@@ -52,7 +57,7 @@ export function NamespaceChoice(props: {
   const { names, own } = useNamespaces();
   const path = `/ui/api/namespaces?${new URLSearchParams({ group, resource }).toString()}`;
   const listed = usePolled<string[]>(own === undefined || chosen !== '' ? undefined : path, OWN_EVERY_MS).value;
-  // A user who may not list the namespaces begins in the first one that has something for them.
+  // A user who may not list Namespaces starts in the first one that has something for them to see.
   const first = listed === undefined ? undefined : (listed[0] ?? own?.[0]);
   useEffect(() => {
     if (chosen === '' && first !== undefined) go(hrefOf(first), { isSame: true });

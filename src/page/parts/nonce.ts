@@ -1,2 +1,2 @@
-/** The nonce that the page's policy requires for styles that scripts create. */
+/** The nonce that the page's Content Security Policy requires for styles that scripts create. */
 export const styleNonce = document.querySelector<HTMLMetaElement>('meta[name="style-nonce"]')?.content ?? '';

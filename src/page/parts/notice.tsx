@@ -1,4 +1,4 @@
-/** A message about a problem, with what helps. */
+/** A message about a problem and its remedy. */
 import type { ComponentChildren, JSX } from 'preact';
 import { countText } from './amounts.ts';
 import { Sign, type Tone } from './state.tsx';
@@ -12,10 +12,13 @@ export function Notice({ tone = 'bad', children }: { tone?: Tone; children: Comp
   );
 }
 
-/** Says what a view does not show, because the user may not see it or because there is too much, so that nobody takes a part for the whole. */
+/**
+ * Tells the user what a view leaves out, for lack of permission or because there is too much, so that a partial view is
+ * not mistaken for a complete one.
+ */
 export function Missing(props: {
   now: { hidden: readonly string[]; cut: Readonly<Record<string, number>> };
-  /** The resource without which the view says nothing. */
+  /** The resource that the user must be able to read for the view to show anything. */
   needs: string;
   namespace: string;
 }): JSX.Element {

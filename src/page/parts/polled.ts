@@ -26,9 +26,9 @@ export function usePolled<T>(path: string | undefined, everyMs: number): Polled<
         }
       } catch (error) {
         if (work.signal.aborted) return;
-        // A node that does not have this path will not get it later.
+        // A forbidden or unknown path is not retried, since that will not change.
         isRefused = error instanceof Refusal && [403, 404].includes(error.status);
-        // The last value stays: it is better than none while a node is away.
+        // The last value is kept, because it is better than nothing while a node is unreachable.
         setAnswer((before) => ({ ...before, problem: wordsOf(error), isRefused }));
       }
       if (!work.signal.aborted && !isRefused) timer = setTimeout(() => void look(), everyMs);

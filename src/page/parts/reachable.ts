@@ -1,4 +1,7 @@
-/** Lets the keyboard scroll what is wider than its place, as a table on a phone; what fits is no stop for the Tab key. */
+/**
+ * Makes content that is wider than its container, such as a table on a phone, scrollable by keyboard. Content that fits
+ * is not a Tab stop.
+ */
 
 const watcher = new ResizeObserver((entries) => {
   for (const { target } of entries) {
@@ -9,7 +12,10 @@ const watcher = new ResizeObserver((entries) => {
   }
 });
 
-/** For `ref` of an element of the class scroll-x. Its content can grow while it keeps its size, so both are watched. */
+/**
+ * The `ref` callback for an element with the class scroll-x. Its content can grow while it keeps its size, so both are
+ * observed.
+ */
 export function reachable(box: HTMLElement | null): void {
   if (box === null) return;
   watcher.observe(box);

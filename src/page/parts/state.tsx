@@ -1,4 +1,4 @@
-/** Shows a state by sign, colour and word, so that nobody depends on a single one of them. */
+/** Shows a state by icon, color and word, so that no user depends on just one of them. */
 import type { ComponentChildren, JSX } from 'preact';
 
 export type Tone = 'good' | 'wait' | 'bad' | 'calm';
@@ -10,7 +10,7 @@ const WAIT =
 const BAD =
   /(backoff|error|err[a-z]*pull|failed|notready|silent|oomkilled|evicted|lost|invalid|unknown|unschedulable|pressure|nopods|notscheduled|notscaling|expired|notvalid|nocertificate|exceeded|deadline|unavailable|contentremains|warning|down|nodelost)/;
 
-/** Returns the tone for a state, given in the words of Kubernetes. */
+/** Returns the tone for a Kubernetes status text. */
 export function toneOf(state: string): Tone {
   const word = state.toLowerCase();
   if (word.startsWith('ready,') || word.startsWith('notready')) return word.startsWith('not') ? 'bad' : 'wait';
@@ -39,7 +39,7 @@ export function Sign({ tone }: { tone: Tone }): JSX.Element {
   );
 }
 
-/** Lets a long word such as CreateContainerConfigError continue in the next line before a capital, and nowhere else. */
+/** Lets a long word such as CreateContainerConfigError wrap before a capital letter, and nowhere else. */
 const breakable = (state: string): ComponentChildren =>
   state.split(/(?<=[a-z])(?=[A-Z])/).map((part, at) => (at === 0 ? part : [<wbr key={at} />, part]));
 

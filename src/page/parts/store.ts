@@ -1,4 +1,4 @@
-/** A value that some parts of the page show and others change. */
+/** An observable value that some components show and others change. */
 import { useEffect, useReducer } from 'preact/hooks';
 
 export class Store<T> {
@@ -26,20 +26,23 @@ export class Store<T> {
   }
 }
 
-/** Returns the store's value, and draws the component again when it changes. */
+/** Returns the store's value, and re-renders the component when it changes. */
 export function useStore<T>(store: Store<T>): T {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
   const drawn = store.value;
   useEffect(() => {
     const end = store.onChange(() => redraw());
-    // Only a change since the first drawing needs another: a list has hundreds of these.
+    // Re-render only if the value changed since the first render, because a list has hundreds of these hooks.
     if (!Object.is(store.value, drawn)) redraw();
     return end;
   }, [store]);
   return drawn;
 }
 
-/** Draws the component again at each change of the source, and once at the start, since a change may have come before the first drawing. */
+/**
+ * Re-renders the component on each change of the source, and once at the start, since a change may have happened before
+ * the first render.
+ */
 export function useRedraw(follow: (redraw: () => void) => () => void, of: readonly unknown[]): void {
   const [, redraw] = useReducer<number, void>((count) => count + 1, 0);
   useEffect(() => {

@@ -1,6 +1,7 @@
 /**
- * The one table of the page: its columns sort by a click, the arrow keys go from row to row, and what is wider than its place scrolls there.
- * A long one creates only the visible rows, so that ten thousand cost as much as forty.
+ * The dashboard's table component. Columns sort on click, the arrow keys move between rows, and content wider than its
+ * container scrolls inside it. A long table renders only the visible rows, so that ten thousand rows cost as much as
+ * forty.
  */
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect, useMemo, useReducer, useRef, useState } from 'preact/hooks';
@@ -12,17 +13,17 @@ export interface Column<T> {
   /** The column's header, in place of its title. */
   head?: ComponentChildren;
   hint?: string;
-  /** The rows can be sorted by it. Without `cell`, it is also what is shown. */
+  /** Returns the value by which rows are sorted. Without `cell`, this value is also displayed. */
   value?: (row: T) => string | number | undefined;
   cell?: (row: T) => ComponentChildren;
-  /** The number of columns that this cell takes, when there is nothing to say in the next ones. */
+  /** Returns the number of columns that the cell spans, for rows with nothing to show in the following ones. */
   span?: (row: T) => number;
   isNumber?: boolean;
-  /** Its cells name their rows. */
+  /** Whether this column's cells are the row headers. */
   isName?: boolean;
-  /** A text, which continues in the next line where names and amounts stay in one piece; a wide one gets more space. */
+  /** Marks a column of prose, which wraps while names and amounts do not. 'wide' gives it more space. */
   isText?: boolean | 'wide';
-  /** The width in characters, which a long table has to know. */
+  /** The width in characters, which `LongTable` requires. */
   width?: number;
 }
 
@@ -33,9 +34,9 @@ interface TableProps<T> {
   keyOf: (row: T, at: number) => string;
   /** The title of the column by which the rows are sorted at first; without it, they keep their order. */
   sortedBy?: string | undefined;
-  /** Gets the rows in the order in which they are shown. */
+  /** Called with the rows in display order. */
   ordered?: (rows: readonly T[]) => void;
-  /** For the looks of a row. */
+  /** Returns the CSS class of a row. */
   classOf?: (row: T) => string;
 }
 
@@ -49,7 +50,7 @@ interface Shown<T> extends TableProps<T> {
   sort: (title: string) => void;
 }
 
-/** The rows that there are, in the columns of a card. `isTight`: names, addresses and amounts stay in one piece. */
+/** A table that renders all its rows, for use in a card. With `isTight`, names, addresses and amounts do not wrap. */
 export function Table<T>(props: TableProps<T> & { isTight?: boolean }): JSX.Element {
   const { label, rows, keyOf, isTight = false, ...shown } = useSorted(props);
   const ref = useRef<HTMLTableElement>(null);
@@ -160,7 +161,7 @@ function Line<T>(props: {
 const STEPS: Readonly<Record<string, number>> = { ArrowDown: 1, ArrowUp: -1, PageDown: 20, PageUp: -20, j: 1, k: -1 };
 const TYPED = 'input:not([type=checkbox]), textarea, select';
 
-/** The row to which a key leads; undefined for other keys. */
+/** Returns the row to which a key press moves; undefined for other keys. */
 function rowFor(event: KeyboardEvent, count: number): number | undefined {
   const by = STEPS[event.key];
   const isEnd = event.key === 'Home' || event.key === 'End';
@@ -172,7 +173,7 @@ function rowFor(event: KeyboardEvent, count: number): number | undefined {
   return Math.min(Math.max(to, 0), count - 1);
 }
 
-/** What a row leads to, or else what can be done with it. */
+/** Returns a row's link, or else its first button. */
 const linkIn = (line: Element | null | undefined): HTMLElement | null =>
   line?.querySelector<HTMLElement>('a') ?? line?.querySelector<HTMLElement>('button') ?? null;
 
@@ -184,17 +185,20 @@ interface Drawn {
 const ROW_PX = 30;
 /** The number of extra rows above and below the visible ones, for fast scrolling. */
 const SPARE = 8;
-/** Scrolling draws the rows again after this many, not after each. */
+/** Scrolling re-renders only after this many rows, not after each one. */
 const STEP = 4;
 
-/** Where rows are. `wraps`: each is as high as its text, which is known once it was drawn; until then it counts as one line. */
+/**
+ * The vertical positions of the rows. With wrapping, a row's height is known only once it has been rendered; until then
+ * it counts as one line.
+ */
 class Places {
   readonly #heights = new Map<string, number>();
   #tops = new Float64Array(1);
   #rows = 0;
   #isWrapping = false;
 
-  /** Computes the places again. */
+  /** Recomputes the positions. */
   set<T>(rows: readonly T[], keyOf: (row: T, at: number) => string, isWrapping: boolean): void {
     this.#rows = rows.length;
     this.#isWrapping = isWrapping;
@@ -225,7 +229,7 @@ class Places {
     return low;
   }
 
-  /** Returns whether this height is new. */
+  /** Records a row's height. Returns whether it has changed. */
   measure(key: string, height: number): boolean {
     if (height === 0 || Math.abs((this.#heights.get(key) ?? ROW_PX) - height) < 1) return false;
     this.#heights.set(key, height);
@@ -237,12 +241,15 @@ class Places {
   }
 }
 
-/** Has a height of its own, and creates the visible rows. `columns` must stay the same object until they differ. */
+/**
+ * A virtualized table that has its own height and renders only the visible rows. `columns` must remain the same object
+ * until the columns change.
+ */
 export function LongTable<T>(
   props: TableProps<T> & {
-    /** Shows the last rows, also new ones, unless the user has scrolled up or has a row in the focus. */
+    /** Keeps the last rows in view as new ones arrive, unless the user has scrolled up or focused a row. */
     endsFirst?: boolean;
-    /** Long texts continue in the next line. */
+    /** Whether long texts wrap. */
     wraps?: boolean;
   },
 ): JSX.Element {
@@ -288,7 +295,7 @@ export function LongTable<T>(
     }
     if (isNew) remeasure();
   });
-  // The row that the keyboard selected may only exist since this drawing.
+  // The row that the keyboard selected may not have existed before this render.
   useLayoutEffect(() => {
     if (wanted.current === undefined) return;
     const link = linkIn(ref.current?.querySelector(`tr[data-at="${wanted.current}"]`));
@@ -312,7 +319,7 @@ export function LongTable<T>(
     else link.focus({ preventScroll: true });
   }
 
-  // A row that is drawn already is taken as it is: scrolling then costs only the rows that come into view.
+  // Rows that are already rendered are reused, so scrolling costs only the rows that come into view.
   const before = drawn.current.columns === columns ? drawn.current.rows : new Map<T, Drawn>();
   const rowsNow = new Map<T, Drawn>();
   drawn.current = { columns, rows: rowsNow };

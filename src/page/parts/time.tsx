@@ -6,9 +6,9 @@ const SECOND = 1000;
 const MINUTE = 60 * SECOND;
 const HOUR = 60 * MINUTE;
 const DAY = 24 * HOUR;
-/** Made once: a list shows hundreds of times. */
+/** The formatter is created only once, because a list shows hundreds of times. */
 const EXACT = new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'medium' });
-/** The time after which ages are drawn again. */
+/** The interval at which ages are re-rendered. */
 const TICK_MS = 5 * SECOND;
 
 export const now = new Store(Date.now());

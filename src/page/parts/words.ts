@@ -1,8 +1,8 @@
-/** Shortens messages of Kubernetes by the parts that only programs read. */
+/** Shortens Kubernetes messages by removing the parts that only programs read. */
 
 /**
- * Matches "back-off 5m0s restarting failed container=web pod=web-1_default(282600bb-…)": the page names the object next to
- * it.
+ * Matches "back-off 5m0s restarting failed container=web pod=web-1_default(282600bb-…)", which is shortened because the
+ * page already names the object.
  */
 const BACK_OFF = /back-off (\d+\w*) restarting failed container=\S+ pod=[^;\s]+/g;
 /** Matches the part in which the scheduler explains why preemption would not help either. */

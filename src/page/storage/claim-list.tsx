@@ -14,9 +14,9 @@ import { isClosed, samplesOf } from '../cluster/metrics.ts';
 import { ask } from '../cluster/request.ts';
 
 const WHY_EVERY_MS = 10_000;
-/** Claims without a volume for which the cluster is asked what they wait for. */
+/** The maximum number of unbound claims for which the page asks the cluster what they are waiting for. */
 const ASKED_MAX = 20;
-/** Its volumes are directories, and have the size of their node's disk. */
+/** The local-path driver. Its volumes are directories, so they report the size of their node's disk. */
 const LOCAL_PATH = 'local-path.kontiki';
 
 export function ClaimList(props: {
@@ -103,7 +103,7 @@ export function ClaimList(props: {
   );
 }
 
-/** The same answer as `kontiki why`. */
+/** Shows what a claim is waiting for, as `kontiki why` does. */
 function WaitsFor({ claim: { namespace, name } }: { claim: ClaimNow }): JSX.Element | null {
   const query = new URLSearchParams({ type: 'persistentvolumeclaims', namespace, name });
   const { value } = usePolled<Explanation>(`/cluster/v1/why?${query.toString()}`, WHY_EVERY_MS);
@@ -162,13 +162,16 @@ interface Space {
 }
 
 interface Spaces {
-  /** By NAMESPACE/CLAIM. Only volumes of running Pods are measured. */
+  /** The disk usage of each claim, keyed by NAMESPACE/CLAIM. Only the volumes of running Pods are measured. */
   of: ReadonlyMap<string, Space>;
   state: 'asking' | 'known' | 'refused';
 }
 
 const EVERY_MS = 30_000;
-/** Without kept metrics each node is asked, which costs too much in a large cluster. */
+/**
+ * The maximum number of nodes to query. Without stored metrics each node is queried, which costs too much in a large
+ * cluster.
+ */
 const NODES_MAX = 20;
 const NAMES = { used: 'usedBytes', available: 'freeBytes', capacity: 'bytes' } as const;
 const NONE: Space = { usedBytes: 0, freeBytes: 0, bytes: 0 };
@@ -236,7 +239,7 @@ async function fromNodes(signal: AbortSignal): Promise<Map<string, Space>> {
   );
   const refused = answers.find((answer) => answer.status === 'rejected' && isClosed(answer.reason));
   if (refused?.status === 'rejected') throw refused.reason;
-  // A node that is down measures nothing; the others do.
+  // Failures of individual nodes are ignored, so that a node that is down does not hide the others' measurements.
   const pods = answers.flatMap((answer) => (answer.status === 'fulfilled' ? (answer.value.pods ?? []) : []));
   return new Map(
     pods.flatMap(({ volume = [] }) =>

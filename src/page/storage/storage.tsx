@@ -60,7 +60,10 @@ export function StorageView(): JSX.Element {
   );
 }
 
-/** A component of its own for each question, so that it never shows the answer to another. */
+/**
+ * Shows one tab. Each request path gets its own component instance, so that it never shows the response to another
+ * request.
+ */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
   const { value, problem } = usePolled<StorageNow>(path, EVERY_MS);
   return (
@@ -73,7 +76,7 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
   );
 }
 
-/** What happens when the claim is deleted. */
+/** Describes a reclaim policy: what happens to the volume when its claim is deleted. */
 const afterText = (policy: string): string =>
   policy === 'Delete' ? 'Delete (with the claim)' : policy === 'Retain' ? 'Retain' : policy;
 
@@ -118,7 +121,7 @@ const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
   { title: 'Reclaim policy', value: ({ afterwards }) => afterText(afterwards) },
 ];
 
-/** Volumes with their claims, and the classes that make them. */
+/** Lists the volumes with their claims and StorageClasses. */
 function VolumeList({ volumes }: { volumes: readonly VolumeNow[] }): JSX.Element {
   if (volumes.length === 0) return <p class="soft">There are no volumes.</p>;
   return (
@@ -128,7 +131,7 @@ function VolumeList({ volumes }: { volumes: readonly VolumeNow[] }): JSX.Element
   );
 }
 
-/** Which copies of a replicated volume are whole, and what a loss would cost. */
+/** Shows which copies of a replicated volume are in sync, and what losing one would cost. */
 function Copies({ of: { copies, wanted, loss, snapshots } }: { of: CopiesNow }): JSX.Element {
   const noted = copies.map(({ node, state, isThere }) => ({
     node,

@@ -1,4 +1,4 @@
-/** Shows in which lines an object differs from what it was. */
+/** Shows the diff between an object's earlier version and its current one. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { KubeObject } from '../cluster/live-object.ts';

@@ -1,4 +1,4 @@
-/** Compares the rows of a list at a revision with those of now. Pure. */
+/** Compares the rows of a list at a past revision with the current rows. Pure. */
 
 export interface ThenRow {
   namespace: string;
@@ -12,13 +12,16 @@ export interface ThenRow {
 export type Since = 'gone' | 'changed' | 'new' | 'same';
 
 export interface Compared extends ThenRow {
-  /** What has become of it. The cells of a new object are those of now. */
+  /** What has happened to the object since then. The cells of a new object are its current ones. */
   since: Since;
 }
 
 const RANK: Record<Since, number> = { gone: 0, new: 1, changed: 2, same: 3 };
 
-/** What has changed comes first. An object that was deleted and recreated under its name is gone, and new. */
+/**
+ * Compares the rows, listing changed objects first. An object that was deleted and recreated under the same name
+ * appears as both 'gone' and 'new'.
+ */
 export function compareRows(then: readonly ThenRow[], now: readonly ThenRow[]): Compared[] {
   const present = new Map(now.map((row) => [row.uid, row]));
   const past = new Set(then.map(({ uid }) => uid));

@@ -1,4 +1,7 @@
-/** What differs between two moments in the whole cluster: what users have changed first, then what followed from it. */
+/**
+ * Shows what changed in the whole cluster between two points in time: first the changes that users made, then their
+ * consequences.
+ */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChangedField, ChangedObject, ChangedThen } from '#src/dashboard/answers.ts';
@@ -23,7 +26,7 @@ const WORDS: Record<ChangedObject['what'], string> = {
   'made anew': 'was deleted and recreated',
 };
 
-/** `untilMs`: undefined for the present. */
+/** Lists the changes between `atMs` and `untilMs`, which is undefined for the present. */
 export function Differs(props: { atMs: number; untilMs: number | undefined; namespace: string }): JSX.Element {
   const { atMs, untilMs, namespace } = props;
   const [read, setRead] = useState<ChangedThen | string>();
@@ -41,7 +44,7 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
         if (work.signal.aborted) return;
         setRead(error instanceof Refusal && error.status === GONE ? goneText(error) : wordsOf(error));
       }
-      // The present continues; what was between two moments stays.
+      // Only a comparison with the present is refreshed; the changes between two past times are fixed.
       if (untilMs === undefined && !work.signal.aborted) timer = setTimeout(() => void look(), AGAIN_MS);
     };
     setRead(undefined);
@@ -68,7 +71,7 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
   );
 }
 
-/** The node says since when it knows, in a time that machines read. */
+/** Returns the error text with the node's ISO timestamp, which tells how far its history reaches, in local format. */
 const goneText = (error: Refusal): string =>
   wordsOf(error).replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/, (time) => clockText(Date.parse(time)));
 
@@ -176,7 +179,9 @@ function Found({
   );
 }
 
-/** Nobody did it by hand: another object made it, or only its state differs. */
+/**
+ * Whether a change is a consequence and not a user's edit: the object is owned by another, or only its status differs.
+ */
 const isFollowing = ({ isOwned, isStatus }: ChangedObject): boolean => isOwned || isStatus;
 
 function Field({ field: { path, from, to } }: { field: ChangedField }): JSX.Element {
@@ -198,7 +203,10 @@ function Field({ field: { path, from, to } }: { field: ChangedField }): JSX.Elem
 const objectAt = async ({ group, resource, namespace, name }: ChangedObject, atMs: number): Promise<KubeObject> =>
   await ask<KubeObject>(thenPath({ group, resource, namespace: namespace ?? '', name, atMs }));
 
-/** With these go other objects or data; and the values of Secrets are not kept. */
+/**
+ * The kinds that cannot be restored: deleting them removes other objects or data, and the values of Secrets are not
+ * kept.
+ */
 const NEVER_BACK = [
   'Secret',
   'Node',
@@ -225,6 +233,6 @@ async function stepsBack(one: ChangedObject, atMs: number): Promise<readonly Ste
       { step: { ...place, does: { by: 'delete', uid: undefined } }, state: 'gone', lines: [], problem: '', before },
     ]);
   const after = await objectAt(one, Date.now());
-  // What others change while the question is open is kept.
+  // Changes that others make while the confirmation dialog is open are preserved.
   return [{ ...place, does: { by: 'back', before: { ...before, status: after.status }, after } }];
 }

@@ -1,6 +1,6 @@
 /**
- * The objects of a kind as they were, and what has become of each. The store has the last minutes; older ones are kept
- * outside it.
+ * The objects of a kind as they were at a past time, and what has happened to each since. The store has the last few
+ * minutes; older versions are kept outside it.
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
@@ -38,7 +38,7 @@ interface Place {
   kind: Kind;
   namespace: string;
   atMs: number;
-  /** Undefined: the store no longer has the objects of then. */
+  /** The store revision at that time; undefined if the store no longer has it. */
   revision: number | undefined;
 }
 
@@ -55,7 +55,7 @@ export const thenPath = (of: {
   return `/ui/api/then?${new URLSearchParams({ at: new Date(atMs).toISOString(), ...place }).toString()}`;
 };
 
-/** `instead`: what is shown when the objects at that time are unknown. */
+/** Shows the objects at a past time. `instead` is shown if they are unknown. */
 export function Exact(props: {
   query: Query;
   atMs: number;
@@ -167,7 +167,7 @@ function Cell(props: { kind: Kind; row: Compared; name: string; text: string; at
   const { kind, row, name, text, atMs } = props;
   if (name === 'Name')
     return <ObjectLink kind={kind.kind} apiVersion={apiVersionOf(kind)} namespace={row.namespace} name={row.name} />;
-  // The server counts ages until now.
+  // The age is recomputed for the selected time, because the server computes it relative to now.
   if (name === 'Age') return <>{row.since === 'new' ? '' : ageOf(row.createdMs, atMs)}</>;
   const isState = ['Status', 'Ready', 'Phase'].includes(name) && toneOf(text) !== 'calm';
   return isState ? <State state={text} /> : <>{text}</>;
@@ -185,7 +185,7 @@ async function readBoth({ kind, namespace, revision, atMs }: Place, signal: Abor
   const isCut = Boolean(then.metadata?.continue) || Boolean(now.metadata?.continue);
   return {
     columns: then.columnDefinitions ?? [],
-    // Where one of the lists is cut, an object that is not in it may still be there.
+    // If either list is truncated, an object missing from it may still exist, so it is not reported as new or deleted.
     rows: compareRows(rowsOf(then), rowsOf(now)).filter(
       ({ since }) => !isCut || since === 'same' || since === 'changed',
     ),
@@ -209,7 +209,10 @@ function rowsOf({ rows }: TableAnswer): ThenRow[] {
   });
 }
 
-/** Only a list can be read at a revision, so the object is the one of its name in a list. */
+/**
+ * Returns an object's past and current versions. Only a list can be read at a revision, so the object is picked from a
+ * list by name.
+ */
 async function bothVersions(
   { kind, revision, atMs }: Place,
   { namespace, name }: Compared,

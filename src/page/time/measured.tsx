@@ -1,4 +1,4 @@
-/** Pods, nodes and alerts at a moment, from the metrics that the cluster keeps. */
+/** Pods, nodes and alerts at a past time, from the cluster's stored metrics. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { metricRoots } from '../cluster/metric-roots.ts';

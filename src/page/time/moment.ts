@@ -1,4 +1,4 @@
-/** The moment that the page shows, as its address has it, and how far back each kind of history reaches. */
+/** The point in time that the page shows, as given in its URL, and how far back each kind of history reaches. */
 import { useEffect, useState } from 'preact/hooks';
 import type { MomentsNow } from '#src/dashboard/answers.ts';
 import { go, viewHref } from '../route.ts';
@@ -7,7 +7,7 @@ export interface Span {
   id: string;
   title: string;
   ms: number;
-  /** What one step of the slider is. */
+  /** The size of one step of the slider. */
   stepMs: number;
 }
 
@@ -23,13 +23,13 @@ export type Query = Readonly<Record<string, string>>;
 
 export const spanIn = ({ span }: Query): Span => SPANS.find(({ id }) => id === span) ?? SPANS[0];
 
-/** Undefined for the present, and for a text that is no time. */
+/** Returns the selected time; undefined for the present, and for an invalid time. */
 export function momentIn({ at = '' }: Query): number | undefined {
   const ms = Date.parse(at);
   return Number.isFinite(ms) ? ms : undefined;
 }
 
-/** The later moment with which the first is compared; undefined for the present. */
+/** Returns the later time with which the selected one is compared; undefined for the present. */
 export function untilIn({ until = '' }: Query, atMs: number): number | undefined {
   const ms = Date.parse(until);
   return ms > atMs ? ms : undefined;
@@ -44,12 +44,12 @@ export function change(
   go(viewHref('time', { ...query, ...others, at }), { isSame: true });
 }
 
-/** The newest revision that there was at this time; undefined if the store no longer knows it. */
+/** Returns the newest revision that existed at the given time; undefined if the store no longer has it. */
 export function revisionAt({ moments }: MomentsNow, atMs: number): number | undefined {
   return moments.findLast((moment) => moment.atMs <= atMs)?.revision;
 }
 
-/** Returns the value once it has stayed the same for a while, so that a slider that moves asks nothing. */
+/** Debounces a value: returns it once it has been stable for `ms`, so that dragging a slider sends no requests. */
 export function useSettled<T>(value: T, ms: number): T {
   const [settled, setSettled] = useState(value);
   useEffect(() => {

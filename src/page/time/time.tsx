@@ -1,5 +1,6 @@
 /**
- * The cluster as it was, and what has changed since. Each kind of history has its own reach, and the page says it.
+ * The cluster as it was at a past time, and what has changed since. Each kind of history reaches back a different
+ * length of time, which the page shows.
  * Read next: differs.tsx (what has changed), exact.tsx (objects), measured.tsx (from metrics).
  */
 import type { JSX } from 'preact';
@@ -34,7 +35,7 @@ import { State } from '../parts/state.tsx';
 import { plainWords } from '../parts/words.ts';
 
 const EVERY_MS = 5_000;
-/** The time for which the slider must rest before the cluster is asked. */
+/** How long the slider must rest before the cluster is queried. */
 const REST_MS = 300;
 
 export function TimeView(): JSX.Element {
@@ -46,7 +47,7 @@ export function TimeView(): JSX.Element {
   const { value: known } = usePolled<MomentsNow>('/ui/api/moments', EVERY_MS);
   const { ns = '' } = query;
   const course = useCourse(span, ns);
-  // The revisions have the times of the node's clock.
+  // Revision times come from the node's clock, so its offset from the browser's clock is needed.
   const aheadMs = known === undefined ? 0 : known.nowMs - Date.now();
   const revision =
     known === undefined || settledMs === undefined || Math.abs(aheadMs) > span.ms
@@ -129,7 +130,7 @@ const AROUND_MS = 60_000;
 /** The cluster removes Events after this time. */
 const KEPT_MS = 3_600_000;
 const EVENTS_MAX = 5_000;
-/** The nearest ones are shown first; a busy cluster has hundreds. */
+/** The number of Events shown at first, those nearest in time. A busy cluster has hundreds. */
 const NEAREST = 10;
 const SHOWN_MAX = 500;
 
@@ -150,7 +151,7 @@ const timeOf = ({ series, lastTimestamp, eventTime, metadata }: Event): number =
 const noneText = (atMs: number): string =>
   Date.now() - atMs > KEPT_MS ? 'Events are kept for an hour, so these have expired.' : 'No Events.';
 
-/** The Events around a moment. */
+/** Shows the Events around a point in time. */
 function Happened({ atMs, namespace }: { atMs: number; namespace: string }): JSX.Element {
   const [read, setRead] = useState<{ events: readonly Event[]; problem: string } | undefined>();
   const [isWhole, setWhole] = useState(false);
@@ -221,10 +222,10 @@ const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 const HEIGHT = 48;
 const WIDTH = 1_000;
-/** Metrics are taken every 30 seconds; a longer distance between two points is a gap. */
+/** The distance between two points above which the chart shows a gap. Metrics are scraped every 30 seconds. */
 const GAP_MS_MIN = 45_000;
 
-/** The slider, with the course of the cluster above it, so that one sees where something happened. */
+/** The time slider, with a chart of the cluster's history above it that shows where something happened. */
 function Slider(props: {
   query: Query;
   span: Span;
@@ -235,7 +236,7 @@ function Slider(props: {
   const { query, span, nowMs, atMs, course } = props;
   const { ms, stepMs } = span;
   const steps = Math.round(ms / stepMs);
-  // The last place is for the present alone, so that one can go there from any moment.
+  // The slider's last position is reserved for the present, so that the user can return to it from any time.
   const back = atMs === undefined ? 0 : Math.min(steps, Math.max(1, Math.round((nowMs - atMs) / stepMs)));
   const move = (value: number): void =>
     change(query, { atMs: value >= steps ? undefined : nowMs - (steps - value) * stepMs });
@@ -312,7 +313,7 @@ function Slider(props: {
   );
 }
 
-/** Users remember round hours. */
+/** Returns the shortcuts to past times. They include full hours, which users tend to remember. */
 function momentsToAsk(nowMs: number): { title: string; ms: number }[] {
   const hour = new Date(nowMs).setMinutes(0, 0, 0);
   return [
@@ -332,16 +333,16 @@ const pointText = ({ running, others, alerts }: Point): string =>
     .filter(Boolean)
     .join(', ');
 
-/** The smallest span that has this moment. */
+/** Returns the shortest time span that includes the given time. */
 const spanFor = (backMs: number): string => (SPANS.find(({ ms }) => backMs <= ms) ?? SPANS.at(-1) ?? SPANS[0]).id;
 
-/** As the field for a local time takes it: 2026-01-31T15:00:00. */
+/** Formats a time for a datetime-local input: 2026-01-31T15:00:00. */
 function localText(ms: number): string {
   const offsetMs = new Date(ms).getTimezoneOffset() * 60_000;
   return new Date(ms - offsetMs).toISOString().slice(0, 19);
 }
 
-/** Stretches without a gap: while the cluster did not run, nothing was measured. */
+/** Splits the points into runs without gaps. Nothing was measured while the cluster was not running. */
 function stretchesOf(points: readonly Point[], gapMs: number): Point[][] {
   const stretches: Point[][] = [];
   for (const point of points) {

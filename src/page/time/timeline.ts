@@ -1,4 +1,4 @@
-/** The course of the cluster over a span: how many Pods ran, how many did not, and how many alerts there were. */
+/** The cluster's history over a time span: the number of running Pods, of other Pods, and of alerts. */
 import { useEffect, useState } from 'preact/hooks';
 import { metricRoots } from '../cluster/metric-roots.ts';
 import { askFirst, isClosed } from '../cluster/metrics.ts';
@@ -6,7 +6,7 @@ import type { Span } from './moment.ts';
 
 const EVERY_MS = 30_000;
 export const POINTS = 120;
-/** Metrics are taken this often; a smaller step would repeat them. */
+/** The smallest query step. Metrics are sampled at this interval, so a smaller step would repeat values. */
 const STEP_MS_MIN = 15_000;
 const QUERIES = {
   running: 'sum(kube_pod_status_phase{phase="Running"})',
@@ -29,7 +29,7 @@ export interface Course {
 
 const NONE: Course = { points: [], oldestMs: undefined, state: 'asking' };
 
-/** Of one namespace, or of all. */
+/** A hook that loads the history of one namespace, or of all. */
 export function useCourse({ ms }: Span, namespace: string): Course {
   const [course, setCourse] = useState<Course>(NONE);
   useEffect(() => {

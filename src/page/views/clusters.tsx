@@ -57,12 +57,12 @@ export function ClustersView(): JSX.Element {
   );
 }
 
-/** Undefined: the cluster that serves this page. */
+/** A cluster to show; undefined for the cluster that serves this page. */
 type Shown = OtherCluster | undefined;
 
 const keyOf = (cluster: Shown): string => (cluster === undefined ? '' : `${cluster.by}/${cluster.name}`);
 
-/** What each cluster says, or why it says nothing. */
+/** A hook that returns each cluster's summary, or the reason why it has none. */
 function useLooks(clusters: readonly OtherCluster[]): ReadonlyMap<string, Look | string> {
   const [looks, setLooks] = useState<ReadonlyMap<string, Look | string>>(new Map());
   useEffect(() => {
@@ -145,14 +145,17 @@ function columnsOf(looks: ReadonlyMap<string, Look | string>): Column<Shown>[] {
   ];
 }
 
-/** Only the cluster that serves the page has the Secret. */
+/** Links to a cluster's kubeconfig Secret, which only the cluster that serves the page has. */
 function Kubeconfig({ name }: { name: string }): JSX.Element {
   const secrets = kindOf('', 'secrets');
   if (secrets === undefined || otherCluster !== undefined) return <>kubeconfig</>;
   return <a href={objectHref(secrets, { namespace: KEPT.namespace, name })}>kubeconfig</a>;
 }
 
-/** Kontiki clusters report everything in one response; for others the nodes and Pods are counted. */
+/**
+ * Fetches a cluster's summary. Kontiki clusters report everything in one response; for others the Nodes and Pods are
+ * counted.
+ */
 async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
   const asked = { signal, isHome: true };
   try {
@@ -165,7 +168,7 @@ async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
       troubles: troubles.filter(({ severity }) => severity === 'bad').length,
     };
   } catch {
-    // The reason that counts is the one for the API itself.
+    // This error is ignored; if the API itself fails too, its error is the one reported.
   }
   const accept = 'application/json';
   const [nodes, pods] = await Promise.all([

@@ -1,4 +1,4 @@
-/** Shows what the user may not do, with a link to those who may. */
+/** Shows an action that the user may not perform, with a link to the subjects who may. */
 import type { JSX } from 'preact';
 import type { Kind } from '../cluster/kinds.ts';
 import { Notice } from '../parts/notice.tsx';

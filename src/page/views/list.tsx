@@ -18,13 +18,13 @@ import { go, listHref, objectHref, route, viewHref } from '../route.ts';
 import { Chosen, ChosenBar, chosenColumn, keyOf } from './selection.tsx';
 import { Refused } from './forbidden.tsx';
 
-/** Nobody writes these by hand. */
+/** The kinds that users never create by hand. */
 const MADE_BY_THE_CLUSTER = ['Event', 'Node', 'EndpointSlice', 'Endpoints', 'Lease', 'ControllerRevision'];
 /** The number of rows that are measured for the width of a column. */
 const SAMPLE = 200;
 const WIDTH = { min: 8, max: 44 };
 const USED_WIDTH = 9;
-/** The sign before a state. */
+/** The width of the icon before a state. */
 const SIGN_WIDTH = 3;
 
 export function ListView({ kind }: { kind: Kind }): JSX.Element {
@@ -102,7 +102,7 @@ function countOf(shown: number, { rows, state }: LiveTable): string {
   return shown === rows.length ? all : `${shown.toLocaleString('en')} of ${all}`;
 }
 
-/** Each word must occur in the row; a word after a minus must not. */
+/** Filters rows by text. Each word must occur in the row; a word preceded by a minus must not. */
 function useFiltered(table: LiveTable, text: string): readonly Row[] {
   return useMemo(() => {
     const words = text
@@ -122,7 +122,8 @@ function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWid
   const isEverywhere = kind.isNamespaced && !query['ns'];
   const own = useMemo(
     () => columnsOf(kind, table, { isEverywhere, isWide }),
-    // `table.rows` is left out, since columns that change their width would move the text that the user reads.
+    // `table.rows` is not a dependency, because columns that change their width would move the text that the user is
+    // reading.
     [table, table.columns, isEverywhere, isWide, table.rows.length === 0, table.state],
   );
   const [chosen] = useState(() => new Chosen());
@@ -151,7 +152,7 @@ function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWid
         rows={rows}
         wraps={kind.kind === 'Event'}
         keyOf={keyOf}
-        // Only Events have this column: the newest are the first.
+        // Only Events have this column; the newest are listed first.
         sortedBy={LAST_SEEN}
         ordered={(shown) => (chosen.shown = shown)}
       />
@@ -159,7 +160,7 @@ function Rows(props: { kind: Kind; table: LiveTable; rows: readonly Row[]; isWid
   );
 }
 
-/** These follow the others, so that the order by a column stays when they come. */
+/** The CPU and memory columns. They come after the others, so that the sort order is kept when they appear. */
 function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
   const of = ({ namespace, name }: Row): Used | undefined => used.get(`${namespace}/${name}`);
   const column = (
@@ -194,7 +195,9 @@ function usageColumns(used: ReadonlyMap<string, Used>): Column<Row>[] {
   ];
 }
 
-/** Users look for these first, though the server counts them among the further columns. */
+/**
+ * Whether a column is shown by default because users look for it first, although the server lists it as a wide column.
+ */
 const isAsked = (kind: Kind, column: string): boolean => kind.kind === 'Pod' && column === 'Node';
 
 function columnsOf(kind: Kind, table: LiveTable, of: { isEverywhere: boolean; isWide: boolean }): Column<Row>[] {
@@ -239,7 +242,7 @@ function widthOf(title: string, rows: readonly Row[], value: (row: Row) => strin
 }
 
 const EVERY_MS = 15_000;
-/** Beyond this many rows the answer is megabytes each time. */
+/** The maximum number of rows for which usage is loaded. Beyond it, each response would be megabytes. */
 const ROWS_MAX = 2_000;
 
 interface Used {
@@ -248,8 +251,8 @@ interface Used {
 }
 
 /**
- * What each Pod or node of a list uses now, as `kubectl top` has it.
- * By namespace/name. Returns undefined if nobody measures, or if the list is too long.
+ * Returns the current usage of each Pod or node in a list, as `kubectl top` shows it, keyed by namespace/name. Returns
+ * undefined if there are no metrics, or if the list is too long.
  */
 function useListUsage(kind: Kind, namespace: string, rows: number): ReadonlyMap<string, Used> | undefined {
   const isMeasured = kind.group === '' && ['pods', 'nodes'].includes(kind.resource) && rows > 0 && rows <= ROWS_MAX;

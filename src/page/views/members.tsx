@@ -93,7 +93,7 @@ interface Silent {
   why: string;
 }
 
-/** Those that do not answer have a reason in place of their figures. */
+/** Returns the columns of the member table. Unreachable members show a reason instead of their figures. */
 function memberColumns({ nodes }: MembersNow): Column<MemberStatus | Silent>[] {
   const leader = nodes.find(({ replica }) => replica.role === 'leader');
   const behind = ({ replica }: MemberStatus): number =>
@@ -157,8 +157,8 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
 }
 
 /**
- * Whether the other nodes have capacity for a node's Pods. The Pods are replaced there once the node was silent for its grace
- * time.
+ * Describes whether the other nodes have capacity for a node's Pods. The Pods are recreated there once the node has
+ * been unreachable for its grace period.
  */
 function moveText(room: readonly NodeRoom[] | undefined, name: string): string {
   const lost = room?.find((node) => node.name === name);
@@ -181,7 +181,10 @@ const msText = (ms: number | undefined): string =>
       ? `${(ms / SECOND_MS).toFixed(1)} s`
       : `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
 
-/** The others wait for their election timeout, and for a random time of up to the same length; this is the average. */
+/**
+ * Returns the average time to elect a new leader. The other members wait for their election timeout, plus a random time
+ * of up to the same length.
+ */
 function electionText(nodes: readonly MemberStatus[], without: string): string {
   const times = nodes.filter(({ name }) => name !== without).map(({ replica }) => replica.electionMs);
   return msText(Math.max(0, ...times) * 1.5);
@@ -190,7 +193,7 @@ function electionText(nodes: readonly MemberStatus[], without: string): string {
 const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
 const WIDTH = 460;
-/** With two other members all three are drawn in one line. */
+/** The picture's height. With two other members, all three are drawn in one line. */
 const HEIGHT = { line: 96, ring: 260 };
 const RADIUS = { x: 165, y: 92 };
 

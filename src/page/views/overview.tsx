@@ -19,7 +19,7 @@ export function OverviewView(): JSX.Element {
   const members = usePolled<MembersNow>('/ui/api/members', EVERY_MS);
   if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
   const { troubles, changes, counts, room, hidden } = value;
-  // The Node object reports a silent member a little later, too; then it is shown only once.
+  // An unreachable member is soon reported through its Node object too, and is then shown only once.
   const isReported = (name: string): boolean => troubles.some((one) => one.kind === 'Node' && one.name === name);
   const silent = Object.entries(members.value?.silent ?? {}).filter(([name]) => !isReported(name));
   const bad = troubles.filter(({ severity }) => severity === 'bad');
@@ -84,7 +84,7 @@ export function OverviewView(): JSX.Element {
   );
 }
 
-/** The summary shown while nothing is wrong. It claims nothing of what this user may not see. */
+/** The summary shown while nothing is wrong. It makes no claims about what this user may not see. */
 function calmOf({ counts, hidden }: ObjectsNow): { title: string; state: string; tone: Tone; says: string } {
   const isSeen = (resource: string): boolean => !hidden.includes(resource);
   const sees = counts.pods + counts.nodes + counts.workloads > 0;

@@ -1,4 +1,4 @@
-/** Rows that the user has chosen in a list, and what can be done with all of them. */
+/** The rows that the user has selected in a list, and the bulk actions for them. */
 import type { Together } from '../object/bulk-change.tsx';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
@@ -9,7 +9,7 @@ import { Later } from '../parts/lazy.tsx';
 import { Store, useStore } from '../parts/store.ts';
 import type { Column } from '../parts/table.tsx';
 
-/** Objects that are changed in one go: the page asks the cluster about each of them first. */
+/** The maximum number of objects in one bulk change, since the page first sends a dry run for each. */
 export const CHOSEN_MAX = 500;
 const COLUMN = 'Choose';
 
@@ -18,7 +18,7 @@ export const keyOf = ({ namespace, name }: Row): string => `${namespace}/${name}
 export class Chosen extends Store<ReadonlySet<string>> {
   /** The rows in the order in which they are shown. */
   shown: readonly Row[] = [];
-  /** The row that was chosen last, from which a whole range is chosen with the Shift key. */
+  /** The most recently selected row, which is the anchor for selecting a range with the Shift key. */
   #last: string | undefined;
 
   constructor() {
@@ -38,7 +38,7 @@ export class Chosen extends Store<ReadonlySet<string>> {
     this.set(next);
   }
 
-  /** All that are shown, or none if they are chosen already. */
+  /** Selects all shown rows, or none if they are all selected already. */
   chooseAll(): void {
     const keys = this.shown.map(keyOf);
     this.set(new Set(keys.every((key) => this.value.has(key)) ? [] : keys));
@@ -60,7 +60,7 @@ export function chosenColumn(chosen: Chosen): Column<Row> {
   };
 }
 
-/** Follows the store by itself, so that a choice draws only what it changes. */
+/** A checkbox that subscribes to the selection itself, so that a click re-renders only what it changes. */
 function Box({ chosen, row }: { chosen: Chosen; row?: Row }): JSX.Element {
   const keys = useStore(chosen);
   const isAll = row === undefined;
@@ -97,7 +97,7 @@ const ACTS: readonly {
   { id: 'delete', title: 'Delete', needs: { verb: 'delete' }, for: ({ verbs }) => verbs.includes('delete') },
 ];
 
-/** Shown as long as rows are chosen. */
+/** The bar of bulk actions, shown while rows are selected. */
 export function ChosenBar({
   kind,
   chosen,
@@ -110,7 +110,8 @@ export function ChosenBar({
   const keys = useStore(chosen);
   useStore(rightsStore);
   const [open, setOpen] = useState<{ act: Together; rows: readonly Row[] }>();
-  // The list may have ten thousand rows, and be drawn ten times a second.
+  // Filtering is skipped if nothing is selected, because the list may have ten thousand rows and render ten times a
+  // second.
   const own = keys.size === 0 ? [] : rows.filter((row) => keys.has(keyOf(row)));
   if (own.length === 0 && open === undefined) return null;
   const places = [...new Set(own.map(({ namespace }) => namespace))];
