@@ -1,4 +1,4 @@
-/** Requests for groups of other API servers: plain requests, watches, and their discovery. */
+/** Proxies requests to aggregated API servers: plain requests, watches, and their discovery. */
 import { groupEntry } from '#src/api/discovery.ts';
 import { findKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -24,7 +24,7 @@ const REFUSAL_BYTES_MAX = 64 * 1024;
 const HOP_BY_HOP = new Set(['connection', 'keep-alive', 'te', 'trailer', 'transfer-encoding', 'upgrade']);
 const VERBS: Record<string, string> = { GET: 'get', POST: 'create', PUT: 'update', PATCH: 'patch', DELETE: 'delete' };
 
-/** Returns true if another server answers this request: our limits for bodies do not apply then. */
+/** Whether an aggregated API server handles this request, in which case this server's body limits do not apply. */
 export function isRemote(registry: Registry, route: Route): boolean {
   if (isFixed(route)) return false;
   const place = placeOf(route);
@@ -33,15 +33,15 @@ export function isRemote(registry: Registry, route: Route): boolean {
   return registry.aggregation.find(place.group, place.version) !== undefined;
 }
 
-/**
- * Returns true for the kinds that every Kontiki has. Most requests are for them, and need no lookup of APIServices and
- * definitions.
- */
+/** Whether the request is for a built-in kind. Most requests are, and they need no lookup of APIServices and CRDs. */
 export function isFixed(route: Route): boolean {
   return route.type === 'resource' && findKind(route) !== undefined;
 }
 
-/** True when another server has answered. Kinds of this server have precedence. @throws ApiError 403, 503. */
+/**
+ * Proxies the request if an aggregated API server serves its group, and returns whether it did. This server's own kinds
+ * take precedence. @throws ApiError 403, 503.
+ */
 export async function passOn(registry: Registry, exchange: Exchange, route: Route): Promise<boolean> {
   const place = placeOf(route);
   if (place === undefined || registry.kinds.all().some((kind) => isOf(kind, place))) return false;
@@ -64,7 +64,7 @@ function placeOf(route: Route): { group: string; version: string } | undefined {
   return root === 'apis' && group !== '' && rest.join('') === '' ? { group, version } : undefined;
 }
 
-/** @throws ApiError 403. */
+/** Authorizes a request for an aggregated API. @throws ApiError 403. */
 export function authorize(
   registry: Registry,
   identity: Identity,
@@ -84,7 +84,10 @@ export function authorize(
   });
 }
 
-/** Copies the body in parts, at the pace of the slower side. When one side ends the connection, the other is ended too. */
+/**
+ * Streams the response body at the pace of the slower side. When one side closes the connection, the other is closed
+ * too.
+ */
 async function relay(aggregation: Aggregation, service: ApiService, exchange: Exchange): Promise<void> {
   const { request, response, identity } = exchange;
   const { method, url, headers } = request;
@@ -104,7 +107,8 @@ async function relay(aggregation: Aggregation, service: ApiService, exchange: Ex
 }
 
 /**
- * Upgraded connections, like the console of a virtual machine. True when another server has served it, and it has ended.
+ * Proxies an upgraded connection, such as the console of a virtual machine. Resolves to true after an aggregated API
+ * server has served it and it has closed.
  * @throws ApiError 403, 503.
  */
 export async function passUpgradeOn(
@@ -132,7 +136,7 @@ export async function passUpgradeOn(
   return true;
 }
 
-/** The message of a refusal, which is a Status or plain text. */
+/** Reads the start of an error response's body, which is a Status or plain text. */
 async function beginningOf(answer: HttpAnswer): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let bytes = 0;
@@ -168,7 +172,7 @@ async function join(one: RawStream, other: RawStream, clock: Clock): Promise<voi
   idle.stop();
 }
 
-/** Sends the body with its announced length, or in chunks. */
+/** Returns the request body for forwarding, with its declared length or for chunked transfer. */
 export async function bodyOf(request: HttpRequest): Promise<{ body?: AsyncIterable<Uint8Array>; length?: number }> {
   if (request.method === 'GET' || request.method === 'HEAD') return {};
   if (request.parts !== undefined) {
@@ -188,22 +192,28 @@ function sendGroup(aggregation: Aggregation, exchange: Exchange, group: string):
   return true;
 }
 
-/** The last discovery documents of other servers. */
+/** A cache of the discovery documents of aggregated API servers. */
 export interface RemoteDiscovery {
   groups(): Promise<RemoteGroup[]>;
 }
 
-/** Time for which an answer, or the lack of one, is reused: aggregated discovery waits for the slowest server. */
+/**
+ * How long a discovery response, or a failure to respond, is cached, because aggregated discovery waits for the slowest
+ * server.
+ */
 export const DISCOVERED_MS = 10_000;
 
 interface Discovered {
-  /** The monotonic time of the answer. */
+  /** The monotonic time of the response. */
   atMs: number;
   freshness: RemoteGroup['versions'][number]['freshness'];
   resources: unknown[];
 }
 
-/** A server that does not answer is shown as stale, with the resources of its last answer. */
+/**
+ * Creates the discovery cache. A server that does not respond is shown as stale, with the resources from its last
+ * response.
+ */
 export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteDiscovery {
   const { aggregation, kinds } = registry;
   const known = new BoundedCache<string, Discovered>({ bytesMax: 16 * MIB, idle: { clock, ms: 60 * 60_000 } });
@@ -220,7 +230,7 @@ export function createRemoteDiscovery(registry: Registry, clock: Clock): RemoteD
     return entry;
   };
   const discovered = (service: ApiService): Promise<Discovered> | Discovered => {
-    // When the APIService names another server, the old result does not count.
+    // The key includes the spec, so that a cached result is not used after the APIService points to another server.
     const key = `${service.metadata.uid ?? ''} ${JSON.stringify(service.spec)}`;
     const last = known.get(key);
     if (last !== undefined && clock.monotonicMs() - last.atMs < DISCOVERED_MS) return last;

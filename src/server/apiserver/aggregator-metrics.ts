@@ -1,4 +1,4 @@
-/** Metrics about APIServices that do not answer, under the names of kube-aggregator (status/metrics, 1.36). */
+/** Metrics about unavailable APIServices, under the names that kube-aggregator uses (status/metrics, 1.36). */
 import type { Kind } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Metrics } from '#src/base/metrics.ts';
@@ -17,7 +17,7 @@ export function exportApiServiceMetrics(
     'How often an APIService stopped to answer, by the reason',
     ['name', 'reason'],
   );
-  /** The time since which each APIService does not answer, by name; '' while it does. */
+  /** The time since which each APIService has been unavailable, keyed by name; '' while it is available. */
   const known = new Map<string, string>();
   metrics.onCollect(() => {
     const now = new Map<string, string>();
@@ -25,7 +25,7 @@ export function exportApiServiceMetrics(
     for (const { metadata, status } of from.remote()) {
       const { name = '' } = metadata;
       const condition = findCondition(status?.conditions ?? [], 'Available');
-      // An APIService that nobody has requested yet has not failed.
+      // An APIService that has not been checked yet does not count as failed.
       const since = condition === undefined || condition.status === 'True' ? '' : (condition.lastTransitionTime ?? '-');
       now.set(name, since);
       if (since !== '' && since !== known.get(name)) failures.add({ name, reason: condition?.reason ?? '' });

@@ -40,9 +40,9 @@ import { FrameCache } from './watch-answer.ts';
 
 export type { VersionInfo } from './paths.ts';
 
-/** Reads with the identity of the server. */
+/** The identity for the server's own reads. */
 const SELF: Identity = { user: 'system:apiserver', groups: ['system:masters', 'system:authenticated'] };
-/** Time for running requests to end when the server stops. */
+/** How long running requests may take to finish when the server stops. */
 export const STOP_GRACE_MS = 2_000;
 
 export interface ApiServerOptions {
@@ -56,35 +56,38 @@ export interface ApiServerOptions {
     PathSettings,
     'readinessChecks' | 'livenessChecks' | 'clock' | 'metrics' | 'tokens' | 'kinds' | 'remoteGroups' | 'remoteOpenApi'
   >;
-  /** The human-readable reason why the cluster has no leader; undefined when there is one. */
+  /** Returns the human-readable reason why the cluster has no leader; undefined if it has one. */
   outage?: () => string | undefined;
   readinessChecks?: HealthCheck[];
   livenessChecks?: HealthCheck[];
   /** The paths of the node that are not Kubernetes' own. */
   extraRoutes?: readonly Route[];
-  /** Groups that the node answers without stored objects; absent: none. */
+  /** The API groups that the node serves without stored objects, if any. */
   computed?: ComputedApis | undefined;
-  /** The other clusters of the federation; absent: none is reached. */
+  /** Access to the other clusters of the federation. If absent, none can be reached. */
   clusters?: FarClusters;
   /** Metrics of the whole node, which /metrics shows. */
   metrics?: Metrics;
   audit?: AuditOptions;
-  /** Frames of watches. By default the server makes its own; tests pass one to count its encodes. */
+  /**
+   * The cache of encoded watch events. By default the server creates its own; tests pass one to count how often it
+   * encodes.
+   */
   frames?: FrameCache;
 }
 
 export interface ApiServer {
-  /** For the other ports of the node: their requests share seats and audit log with those of the API. */
+  /** The request gate, exposed so that requests on the node's other ports share the API's seats and audit log. */
   gate: Gate;
-  /** What its port answers in addition to the Kubernetes API. */
+  /** The routes that this port serves in addition to the Kubernetes API. */
   routes: readonly Route[];
   handle: (request: HttpRequest, response: HttpResponse) => void;
   upgrade: (upgrade: HttpUpgrade) => void;
-  /** @throws the faults of Http.serve. */
+  /** Starts listening. @throws the faults of Http.serve. */
   start(options: Omit<HttpServeOptions, 'handle' | 'upgrade'>): Promise<HttpServer>;
   /**
-   * Lets requests under way end, and refuses others: their clients ask another server. Watches and streams continue until
-   * `stop`.
+   * Lets requests in progress finish, and rejects new ones so that their clients try another server. Watches and
+   * streams continue until `stop`.
    */
   settle(): Promise<void>;
   /** Stops the server; safe to call twice. */
@@ -95,7 +98,9 @@ interface ServerState {
   options: ApiServerOptions;
   paths: PathHandler;
   frames: FrameCache;
-  /** Reads for the server's own use that the caller may lack permission for, like the node of a Pod. */
+  /**
+   * The verbs for the server's own reads, for which the caller may lack permission, such as finding the node of a Pod.
+   */
   own: Verbs;
 }
 

@@ -4,7 +4,7 @@ import type { AuditTrail } from './audit/audit.ts';
 
 const SWITCHING_PROTOCOLS = 101;
 
-/** Reports that the protocol was switched. */
+/** Wraps an upgrade so that the protocol switch is recorded in the audit trail. */
 export function audited(upgrade: HttpUpgrade, trail: AuditTrail | undefined): HttpUpgrade {
   if (trail === undefined) return upgrade;
   return {

@@ -16,7 +16,10 @@ export interface Caller {
   behind?: Identity;
 }
 
-/** A promise only for tokens. @throws ApiError 401, and 403 for an impersonation that is not allowed. */
+/**
+ * Authenticates a request. Returns a promise only if a token has to be verified. @throws ApiError 401, and 403 for an
+ * impersonation that is not allowed.
+ */
 export function authenticate(registry: Registry, request: HttpRequest): Caller | Promise<Caller> {
   const named = certifiedIdentity(request);
   const authorization = request.headers['authorization'];
@@ -26,22 +29,22 @@ export function authenticate(registry: Registry, request: HttpRequest): Caller |
 }
 
 /**
- * Authenticates by the certificate alone. A browser presents it automatically, even when the page of another site sends the
- * request, so it does not count then.
+ * Authenticates by the client certificate alone. The certificate is ignored for cross-site requests, because a browser
+ * presents it automatically even when another site's page sends the request.
  */
 export function certifiedIdentity(request: HttpRequest): Identity | undefined {
   const { client, headers } = request;
   if (client === undefined || client.commonName === '' || isFromOtherSite(request)) return undefined;
   const identity: Identity = { user: client.commonName, groups: [...client.organizations, 'system:authenticated'] };
   if (!client.fingerprint) return withAgent(identity, headers);
-  // Audit logs and webhooks can distinguish two certificates of one user.
+  // The fingerprint lets audit logs and webhooks distinguish two certificates of one user.
   const extra = { 'authentication.kubernetes.io/credential-id': [`X509SHA256=${client.fingerprint}`] };
   return withAgent({ ...identity, extra }, headers);
 }
 
 /**
- * Whether the page of another site made a browser send this. Links are followed, and nothing else. A proxy in between, which names
- * the address that it serves, answers for its own pages.
+ * Whether another site's page made a browser send this request. Following a link is allowed, but nothing else. Requests
+ * with X-Forwarded-For are exempt, because a proxy in between is responsible for its own pages.
  */
 export function isFromOtherSite({ method, headers }: HttpRequest): boolean {
   const site = headers['sec-fetch-site'];
@@ -54,7 +57,10 @@ function withAgent(identity: Identity, headers: HttpRequest['headers']): Identit
   return userAgent === undefined ? identity : { ...identity, userAgent };
 }
 
-/** A token that cannot be verified is refused; the request does not become anonymous. @throws ApiError 401. */
+/**
+ * Authenticates by a bearer token. A token that cannot be verified is rejected; the request does not fall back to
+ * anonymous. @throws ApiError 401.
+ */
 async function bearerOf(registry: Registry, { headers }: HttpRequest, authorization: string): Promise<Identity> {
   const [, token] = BEARER.exec(authorization) ?? [];
   const judged = token === undefined ? undefined : await registry.judgeToken?.(token, []);
@@ -63,7 +69,7 @@ async function bearerOf(registry: Registry, { headers }: HttpRequest, authorizat
 }
 
 export function asksToStandIn({ headers }: HttpRequest): boolean {
-  // Every request asks this: an array of the names would cost more than the answer.
+  // This check runs for every request, so it avoids allocating an array of header names.
   for (const name in headers) if (name.startsWith('impersonate-')) return true;
   return false;
 }
@@ -73,7 +79,7 @@ function standingIn(registry: Registry, request: HttpRequest, identity: Identity
   return as === undefined ? { identity } : { identity: registry.impersonate(identity, as), behind: identity };
 }
 
-/** @throws ApiError 400. */
+/** Parses the impersonation headers. @throws ApiError 400. */
 function impersonatedIn({ headers }: HttpRequest): Impersonated | undefined {
   const { 'impersonate-user': user = '', 'impersonate-group': group = '', 'impersonate-uid': uid = '' } = headers;
   const groups = listOf(group);
@@ -98,18 +104,18 @@ function listOf(header: string): string[] {
     .map(textOf);
 }
 
-/** Clients send names in UTF-8, and the port has a character for each byte of a header. */
+/** Decodes a header as UTF-8. Clients send names in UTF-8, but the HTTP port returns one character per byte. */
 function textOf(header: string): string {
   const bytes = Uint8Array.from(header, (character) => character.charCodeAt(0));
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
-    // A client that sends Latin-1 means these characters.
+    // The header is not valid UTF-8, so it is taken as Latin-1.
     return header;
   }
 }
 
-/** @throws ApiError 400. */
+/** Decodes the key of an Impersonate-Extra- header. @throws ApiError 400. */
 function extraKeyOf(header: string): string {
   try {
     return decodeURIComponent(header.slice(EXTRA.length));

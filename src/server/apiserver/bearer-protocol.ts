@@ -6,7 +6,7 @@ import type { HttpHeaders, HttpUpgrade } from '#src/base/ports/http.ts';
 import { listOf } from './stream-negotiation.ts';
 
 const PREFIX = 'base64url.bearer.authorization.k8s.io.';
-/** Refused like an invalid token. */
+/** The Authorization value for a malformed token, which is rejected like an invalid one. */
 const MALFORMED = 'Bearer';
 
 /**
@@ -30,7 +30,10 @@ export function withBearerInHeader(upgrade: HttpUpgrade): HttpUpgrade {
   };
 }
 
-/** The client must send one token, and another protocol that the server can select: browsers close a connection without one. */
+/**
+ * Returns the Authorization value. The client must send exactly one token, and another protocol that the server can
+ * select, because browsers close a connection without one.
+ */
 function authorizationOf([token = '', ...more]: string[], others: string[]): string {
   if (more.length > 0 || others.length === 0) return MALFORMED;
   try {

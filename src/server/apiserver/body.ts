@@ -36,7 +36,7 @@ export interface ExpectedBody {
   typeName: string;
   /** Other versions of the group with the same meaning. */
   olderApiVersions?: readonly string[];
-  /** A custom resource has no protobuf form. */
+  /** Set for a custom resource, which has no protobuf form. */
   custom?: CustomType;
 }
 
@@ -80,10 +80,10 @@ export function parseJson(bytes: Uint8Array | string, refuse: (problem: string) 
   }
 }
 
-/** Bytes of the body that a refusal quotes. */
+/** The maximum number of body bytes quoted in an error. */
 const SHOWN_BYTES_MAX = 30;
 
-/** The refusal of a body without a readable kind names the expected kind, and quotes the start of the body. */
+/** Builds the error for a body without a readable kind. It names the expected kind and quotes the start of the body. */
 function unrecognized(bytes: Uint8Array, kind: string): (problem: string) => ApiError {
   const start = Buffer.from(bytes.subarray(0, SHOWN_BYTES_MAX));
   const quoted = kind === 'Secret' ? REDACTED : start.toString(bytes[0] === 0x7b ? 'utf8' : 'hex');
@@ -95,13 +95,16 @@ function unrecognized(bytes: Uint8Array, kind: string): (problem: string) => Api
     );
 }
 
-/** Most clients send JSON, which is a subset of YAML; other bodies need the YAML parser. @throws ApiError 400. */
+/**
+ * Parses a YAML body. Most clients send JSON, which is a subset of YAML; only other bodies need the YAML parser.
+ * @throws ApiError 400.
+ */
 export function parseYaml(bytes: Uint8Array): ParsedJson {
   if (bytes[0] === OPEN_BRACE) {
     try {
       return parseStrictJson(bytes);
     } catch (error) {
-      // A flow mapping of YAML begins like a JSON object.
+      // A YAML flow mapping starts like a JSON object, so the YAML parser is tried next.
       if (!isFault(error)) throw error;
     }
   }
@@ -113,7 +116,10 @@ export function parseYaml(bytes: Uint8Array): ParsedJson {
   }
 }
 
-/** @throws ApiError 400 for a body that cannot be read or has another kind, 413, 415. */
+/**
+ * Reads and decodes an object from the request body. @throws ApiError 400 for a body that cannot be read or has another
+ * kind, 413, 415.
+ */
 export async function readObjectBody(
   request: HttpRequest,
   expected: ExpectedBody,
@@ -215,7 +221,7 @@ export async function readPatchBody(
   return { type, body: parsed.value, duplicates: parsed.duplicates, bodyBytes: bytes.length };
 }
 
-/** Undefined for an empty body. */
+/** Reads the DeleteOptions from the body; undefined if the body is empty. */
 export async function readDeleteBody(request: HttpRequest): Promise<Record<string, unknown> | undefined> {
   const bytes = await readBody(request);
   if (bytes.length === 0) return undefined;

@@ -1,6 +1,6 @@
 /**
- * Requests of agents, which come over the links between nodes (client/remote/remote-client.ts): each becomes an ordinary request of that
- * node, with the same permissions, limits and audit records as one over HTTPS.
+ * Serves agents' API requests, which arrive over the peer links (client/remote/remote-client.ts). Each becomes an
+ * ordinary request from that node, with the same permissions, limits and audit records as one over HTTPS.
  */
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { AGENT_API, type CarriedRequest, encodeHead } from '#src/client/remote/link-requests.ts';
@@ -14,7 +14,7 @@ const BUFFERED_MAX = 256 * 1024;
 export function serveCarried(options: {
   peers: Pick<Peers, 'onStream'>;
   clock: Clock;
-  /** The name of the node whose process has this name on the links. */
+  /** Maps a peer name to the name of its node. */
   nodeOf: (member: string) => string;
   handle: (request: HttpRequest, response: HttpResponse) => void;
 }): void {
@@ -65,7 +65,10 @@ async function bodyOf(
   return Buffer.concat(parts);
 }
 
-/** Writes follow one another: two at once could mix their parts while the window is closed. */
+/**
+ * Adapts a stream to an HTTP response. Writes are serialized, because two concurrent writes could interleave while the
+ * flow-control window is closed.
+ */
 function responseTo(stream: ByteStream): HttpResponse {
   const closers: (() => void)[] = [];
   let waiting: (() => void)[] = [];
@@ -89,7 +92,7 @@ function responseTo(stream: ByteStream): HttpResponse {
       try {
         if (!isClosed) await stream.write(bytes);
       } catch {
-        close(); // The agent has gone, or went to another server.
+        close(); // The agent has disconnected, or switched to another server.
       }
       buffered -= bytes.length;
       wake();
@@ -107,7 +110,7 @@ function responseTo(stream: ByteStream): HttpResponse {
       send(encodeHead({ status, headers: Object.fromEntries(plain) as Record<string, string> }));
     },
     write(chunk) {
-      // The caller may use its buffer again.
+      // The chunk is copied, because the caller may reuse its buffer.
       send(chunk.slice());
       return buffered < BUFFERED_MAX;
     },

@@ -1,6 +1,6 @@
 /**
- * API groups whose answers the node computes, without stored objects: custom.metrics.k8s.io and external.metrics.k8s.io. They are only
- * read. An APIService for such a group has precedence (aggregated.ts).
+ * API groups whose responses the node computes, without stored objects: custom.metrics.k8s.io and
+ * external.metrics.k8s.io. They are read-only. An APIService for such a group takes precedence (aggregated.ts).
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { groupEntry } from '#src/api/discovery.ts';
@@ -13,16 +13,16 @@ import type { ResourceRoute, Route } from './request-path.ts';
 
 export interface ComputedGroup {
   name: string;
-  /** The preferred one first. */
+  /** The group's versions, the preferred one first. */
   versions: readonly string[];
-  /** What discovery shows: the names of metrics are not known in advance. */
+  /** The placeholder resource shown in discovery, since metric names are not known in advance. */
   resource: { name: string; kind: string };
 }
 
 export interface ComputedApis {
-  /** Those that this node serves now. */
+  /** Returns the groups that this node currently serves. */
   groups(): ComputedGroup[];
-  /** @throws ApiError. */
+  /** Computes the response for a resource. @throws ApiError. */
   read(route: ResourceRoute, query: URLSearchParams): Promise<object>;
 }
 
@@ -46,7 +46,7 @@ export function computedDiscovery(apis: ComputedApis | undefined): RemoteGroup[]
   }));
 }
 
-/** True when the request was for such a group, and is answered. @throws ApiError 403, 404, 405. */
+/** Serves the request if it is for a computed group, and returns whether it did. @throws ApiError 403, 404, 405. */
 export async function answerComputed(
   apis: ComputedApis,
   exchange: Exchange,
@@ -69,7 +69,10 @@ export async function answerComputed(
   return true;
 }
 
-/** Roles name the resources of these groups: `pods/http_requests`, or `queue_length` for an external metric. */
+/**
+ * Checks read permission. RBAC roles name the resources of these groups as `pods/http_requests`, or as `queue_length`
+ * for an external metric.
+ */
 function requireRead(
   require: RequirePermission,
   { group, version, resource, namespace, name, subresource }: ResourceRoute,

@@ -16,7 +16,7 @@ const PROXY_KINDS: Record<string, string> = {
 const FLAGS = ['stdin', 'stdout', 'stderr', 'tty'];
 const PORT_MAX = 65_535;
 
-/** `rest` is the path behind `proxy`. */
+/** Builds the options object for admission. `rest` is the path after `proxy`. */
 export function connectOptionsOf(
   { resource }: Kind,
   asked: { subresource: string; query: URLSearchParams; rest?: string },
@@ -49,7 +49,9 @@ export function connectOptionsOf(
   } as KubeObject;
 }
 
-/** The query of exec, attach and portforward with the changes of admission; other parameters stay as they were. */
+/**
+ * Returns the query of exec, attach or portforward with admission's changes applied; other parameters are unchanged.
+ */
 export function changedQuery(query: URLSearchParams, asked: KubeObject, options: KubeObject): URLSearchParams {
   const changed = new URLSearchParams(query);
   const [before, after] = [asked, options] as unknown as Record<string, unknown>[];

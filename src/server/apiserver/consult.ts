@@ -1,14 +1,21 @@
-/** Asks the webhook authorizer about a request that nothing here allows, and handles the request again if it does. */
+/**
+ * Asks the authorization webhook about a request that no local authorizer allows, and handles the request again if the
+ * webhook allows it.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { NotPermitted } from '../registry/access-questions.ts';
 
-/** One request may need several permissions: to impersonate a user with many groups, or to update and create. */
+/**
+ * The maximum number of webhook calls per request. One request may need several permissions, for example to impersonate
+ * a user with many groups, or to update and create.
+ */
 const QUESTIONS_MAX = 32;
 
 /**
- * `act` runs again after each permission that the webhook has given: permissions are checked before anything is changed or answered.
- * @throws what `act` throws; the refusal with the webhook's reason.
+ * Runs `act`, and runs it again after each permission that the webhook grants. This is safe because permissions are
+ * checked before anything is changed or sent.
+ * @throws what `act` throws, or the denial with the webhook's reason.
  */
 export async function consulting<T>(registry: Pick<Registry, 'webhook'>, act: () => T | Promise<T>): Promise<T> {
   const { webhook } = registry;

@@ -1,4 +1,4 @@
-/** The deadlines of requests that run at the same time. They are equally long, so that one timer at a time is enough for all. */
+/** The deadlines of concurrent requests. They all have the same length, so a single timer is enough. */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 
 interface Deadline {
@@ -9,7 +9,7 @@ interface Deadline {
 export class Deadlines {
   readonly #clock: Clock;
   readonly #lengthMs: number;
-  /** In the order in which they come. */
+  /** The pending deadlines, in the order in which they expire. */
   readonly #open = new Set<Deadline>();
   #timer: Timer | undefined;
 
@@ -27,7 +27,7 @@ export class Deadlines {
 
   #end(deadline: Deadline): void {
     if (!this.#open.delete(deadline) || this.#open.size > 0) return;
-    // A timer keeps the process alive.
+    // The timer is cancelled when no deadline is left, because it would keep the process alive.
     this.#timer?.cancel();
     this.#timer = undefined;
   }

@@ -1,4 +1,4 @@
-/** One request with its identity, and the functions that answer it. Only the first answer is sent. */
+/** One API request with its identity, and the methods that respond to it. Only the first response is sent. */
 import type { ApiError } from '#src/api/api-error.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -8,11 +8,14 @@ import type { Waits } from '#src/server/registry/waits.ts';
 import { statusOf } from './status.ts';
 import { inAskedForm } from './text-forms.ts';
 
-/** Warnings of one answer, and the length of each: clients limit the size of headers. */
+/**
+ * The maximum number of warnings in a response, and the maximum length of each, since clients limit the size of
+ * headers.
+ */
 const WARNINGS_MAX = 16;
 const WARNING_CHARACTERS_MAX = 512;
 
-/** Smaller answers are not compressed (Kubernetes: below 128 KiB). */
+/** Smaller responses are not compressed (Kubernetes: below 128 KiB). */
 const COMPRESSED_BYTES_MIN = 128 * 1024;
 
 const COMPRESSED = { compress: true };
@@ -28,22 +31,25 @@ export interface AnswerObserver {
 
 export class Exchange {
   readonly #warnings: string[] = [];
-  /** Absent where nothing measures. */
+  /** Measures how long the request has waited for others; undefined if nothing measures it. */
   waits: Waits | undefined;
-  /** As in `RegistryCore`. */
+  /**
+   * For a read: the newest revision at the time the request arrived, already requested from a quorum (see
+   * `RegistryCore`).
+   */
   newest: OfRequest['newest'];
-  /** Replaced by a request whose body has been read. */
+  /** The request. It is replaced by a buffered one once its body has been read. */
   request: HttpRequest;
   readonly response: HttpResponse;
   readonly query: URLSearchParams;
   readonly identity: Identity;
-  /** Notes of admission for the audit log. */
+  /** The audit annotations added by admission. */
   readonly annotations: Record<string, string> = {};
-  /** True once a head was sent or the request was given up: later answers are ignored. */
+  /** True once a head was sent or the request was abandoned; later responses are ignored. */
   #answered = false;
   #added: ResponseHeaders | undefined;
   readonly #observer: AnswerObserver | undefined;
-  /** The status of the answer; 0 before there is one. */
+  /** The HTTP status of the response; 0 until there is one. */
   status = 0;
   /** Called when the head has been sent. */
   onHead: (() => void) | undefined;
@@ -66,12 +72,12 @@ export class Exchange {
     return this.#answered || this.response.closed;
   }
 
-  /** Headers that every answer of this exchange gets. */
+  /** Adds headers to whichever response is sent. */
   add(headers: ResponseHeaders): void {
     this.#added = this.#added === undefined ? headers : { ...this.#added, ...headers };
   }
 
-  /** False when the client has gone or an answer was sent already. */
+  /** Sends the response head. Returns false if the client has disconnected or a response was already sent. */
   head(status: number, headers: ResponseHeaders, options?: { compress?: boolean }): boolean {
     if (this.answered) return false;
     this.#answered = true;
@@ -82,7 +88,7 @@ export class Exchange {
     return true;
   }
 
-  /** Adds a warning to whatever answer follows, e.g. for a deprecated version. */
+  /** Adds a warning to whichever response follows, for example about a deprecated version. */
   warn(warning: string): void {
     this.#warnings.push(warning);
   }
@@ -98,7 +104,7 @@ export class Exchange {
       ...headers,
     };
     if (!this.head(status, all, shown.body.length >= COMPRESSED_BYTES_MIN ? COMPRESSED : undefined)) return;
-    // The answer to HEAD has no body (RFC 9110 §9.3.2).
+    // A response to HEAD has no body (RFC 9110 §9.3.2).
     if (this.request.method === 'HEAD') this.response.end();
     else this.response.end(shown.body);
   }
@@ -107,7 +113,7 @@ export class Exchange {
     this.sendBytes(status, 'text/plain; charset=utf-8', utf8(text), { 'x-content-type-options': 'nosniff' });
   }
 
-  /** Answers with JSON bytes and warnings. */
+  /** Responds with already encoded JSON, and warnings. */
   sendReady(status: number, body: Uint8Array, warnings: string[]): void {
     this.sendBytes(status, 'application/json', body, warningHeaders([...this.#warnings, ...warnings]));
   }

@@ -1,7 +1,8 @@
 /**
- * `/apis/cluster.karmada.io/v1alpha1/clusters/NAME/proxy/…`: the API of another cluster of the federation, through this one. Here it is
- * asked whether the user may do the same in this cluster; the other one decides which identity the user gets. A request goes as
- * the header of a stream of bytes, with its body behind it. The answer comes as a line of JSON with the status and headers, and its body.
+ * `/apis/cluster.karmada.io/v1alpha1/clusters/NAME/proxy/…`: proxies requests to the API of another cluster of the
+ * federation. This cluster checks whether the user may do the same here; the other cluster decides which identity the
+ * user gets. A request is sent as the header of a byte stream, followed by its body. The response is a line of JSON
+ * with the status and headers, followed by its body.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -20,16 +21,16 @@ const HEAD_BYTES_MAX = 64 * 1024;
 const REFUSAL_BYTES_MAX = 64 * 1024;
 const ANSWER_TIMEOUT_MS = 60_000;
 const NEWLINE = 10;
-/** It asks for the same rights as the logs of the Pods. */
+/** The log search path, which needs the same permissions as the Pods' logs. */
 const LOGS = '/telemetry/v1/logs';
 const NO_QUERY = new URLSearchParams();
-/** Headers of a single connection, and those by which a server knows its clients. */
+/** Headers that are not forwarded: hop-by-hop headers, and those that identify the client. */
 const KEPT_BACK =
   /^(?:connection|upgrade|host|content-length|transfer-encoding|te|trailer|keep-alive|proxy-.*|authorization|cookie|impersonate-.*|x-remote-.*|:.*)$/iu;
 
 /**
- * What a client gets of the head of another cluster's answer. To a browser it would be an answer of this cluster: it must set no cookies, and
- * a foreign page must not act here on behalf of its viewer.
+ * The response headers from another cluster that are passed to the client. A browser treats the response as coming from
+ * this cluster, so it must not set cookies, and a foreign page must not act here on behalf of its viewer.
  */
 const ANSWERED =
   /^(?:content-(?:type|encoding|disposition)|cache-control|etag|last-modified|retry-after|vary|warning|x-kubernetes-pf-.*|x-stream-protocol-version|sec-websocket-.*)$/iu;
@@ -40,7 +41,7 @@ export const answeredHeaders = (headers: HttpHeaders): HttpHeaders => ({
   ...SANDBOXED,
 });
 
-/** What another cluster is asked for. */
+/** A request that is proxied to another cluster. */
 export interface FarRequest {
   method: string;
   /** The path with its query. */
@@ -48,7 +49,7 @@ export interface FarRequest {
   headers: HttpHeaders;
   hasBody: boolean;
   length?: number;
-  /** The protocol that the client wants to speak instead of HTTP. */
+  /** The protocol that the client wants to upgrade to. */
   upgrade?: string;
   /** The requesting user, and whether that user may do this in their own cluster. */
   user: string;
@@ -56,7 +57,7 @@ export interface FarRequest {
 }
 
 export interface FarClusters {
-  /** Faults: FEDERATION_UNKNOWN_CLUSTER, those of links. */
+  /** Opens a stream for a request to another cluster. Faults: FEDERATION_UNKNOWN_CLUSTER, and those of the links. */
   open(cluster: string, request: FarRequest, identity: Identity): Promise<ByteStream>;
 }
 
@@ -69,10 +70,10 @@ interface FarAnswer extends Head {
   body: AsyncGenerator<Uint8Array>;
 }
 
-/** The cluster whose API is asked for; undefined if it is a request for this one. */
+/** Returns the target cluster and path of a proxy request; undefined if the request is for this cluster. */
 export function farClusterOf(
   route: Route,
-  /** A cluster in no federation has no such kind. */
+  /** Used to check that the kind Cluster is served, which it is only in a federation. */
   kinds?: Pick<Registry['kinds'], 'find'>,
 ): { cluster: string; path: string } | undefined {
   if (route.type !== 'resource' || route.subresource !== 'proxy' || route.name === undefined) return undefined;
@@ -88,7 +89,7 @@ interface Passing {
   identity: Identity;
 }
 
-/** @throws ApiError. */
+/** Proxies a request to another cluster. @throws ApiError. */
 export async function passToCluster(
   exchange: Exchange,
   { cluster, path }: { cluster: string; path: string },
@@ -111,7 +112,10 @@ export async function passToCluster(
   response.end();
 }
 
-/** Resolves when the connection is over. @throws ApiError before the handshake. */
+/**
+ * Proxies an upgrade to another cluster, and resolves when the connection has closed. @throws ApiError before the
+ * handshake.
+ */
 export async function passUpgradeToCluster(
   upgrade: HttpUpgrade,
   { cluster, path }: { cluster: string; path: string },
@@ -233,18 +237,18 @@ async function* chunksOf(stream: ByteStream, first?: Uint8Array): AsyncGenerator
   for (let part = await stream.read(); part !== undefined; part = await stream.read()) yield part;
 }
 
-/** How a cluster asks its own API for others. */
+/** The connection settings with which a cluster calls its own API on behalf of other clusters. */
 export interface OwnApi extends Pick<HttpOpenOptions, 'authorityPem' | 'certificatePem' | 'privateKeyPem'> {
   http: Http;
-  /** https://HOST:PORT */
+  /** The API's URL: https://HOST:PORT. */
   server: string;
   clock: Clock;
 }
 
-/** A path, and nothing that would make another server of the address before it. */
+/** Matches a plain path, and nothing that could change the host when appended to the server's URL. */
 const PATH = /^\/[\x21-\x7e]*$/u;
 
-/** Names are sent in UTF-8, and the port takes a character for each byte of a header. */
+/** Encodes a name for a header: names are sent in UTF-8, and the HTTP port expects one character per byte. */
 const inHeader = (name: string): string =>
   Array.from(new TextEncoder().encode(name), (byte) => String.fromCharCode(byte)).join('');
 
@@ -252,7 +256,7 @@ async function begin(stream: ByteStream, head: Head): Promise<void> {
   await stream.write(new TextEncoder().encode(`${JSON.stringify(head)}\n`));
 }
 
-/** Says why another cluster gets no answer, in the words of the API. */
+/** Rejects another cluster's request with a Kubernetes Status. */
 export async function refuseFar(stream: ByteStream, message: string): Promise<void> {
   const status = {
     kind: 'Status',
@@ -268,7 +272,10 @@ export async function refuseFar(stream: ByteStream, message: string): Promise<vo
   stream.end();
 }
 
-/** Answers another cluster, with the rights of `identity`. The certificate must be allowed to impersonate it. */
+/**
+ * Serves another cluster's request with the permissions of `identity`. The certificate must be allowed to impersonate
+ * that identity.
+ */
 export async function answerFar(
   stream: ByteStream,
   { method, url, headers, hasBody, length, upgrade }: FarRequest,

@@ -1,6 +1,7 @@
 /**
- * The gate that every request to a port of a node passes: it authenticates, waits for a seat, asks the authorizer and audits.
- * Behind it are the tables of routes (route.ts) and the Kubernetes API. No handler is reached in another way.
+ * The gate that every request to one of a node's ports passes through: it authenticates, waits for a
+ * priority-and-fairness seat, authorizes and audits. Behind it are the route tables (route.ts) and the Kubernetes API.
+ * No handler can be reached in any other way.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -46,9 +47,9 @@ import { apiErrorOf, notFoundPath, RETRY_AFTER_SECONDS, statusOf } from './statu
 import { isWebSocket } from './stream-negotiation.ts';
 import { messagesFor, webSocketResponse } from './web-socket-answer.ts';
 
-/** Watches and followed logs that may be open at the same time. */
+/** The maximum number of concurrent watches and followed logs. */
 export const LONG_RUNNING_MAX = 20_000;
-/** A request without an answer after this time gets 504; in Kubernetes after 60 s. */
+/** A request that has no response after this time gets 504, as in Kubernetes after 60 s. */
 export const REQUEST_DEADLINE_MS = 60_000;
 
 export interface GateOptions {
@@ -57,13 +58,13 @@ export interface GateOptions {
   log: Log;
   metrics: Metrics;
   audit?: AuditOptions | undefined;
-  /** The human-readable reason why the cluster has no leader; undefined when there is one. */
+  /** Returns the human-readable reason why the cluster has no leader; undefined if it has one. */
   outage?: (() => string | undefined) | undefined;
 }
 
 /**
- * The Kubernetes API. The gate asks the authorizer about its paths. For resources the registry's verbs ask it, since only they know
- * what a request amounts to: an apply may create.
+ * The handler of the Kubernetes API. The gate authorizes its non-resource paths. Resource requests are authorized by
+ * the registry's verbs, since only they know what a request amounts to: an apply may create an object.
  */
 export interface KubernetesApi {
   answer(exchange: Exchange, target: Target): Promise<void>;
@@ -78,12 +79,15 @@ export interface Gate {
   readonly fairness: Fairness;
   /** Names the user who causes most of the recent requests to the Kubernetes API, if one stands out. */
   culprit(): string | undefined;
-  /** The handlers of a port. `api` gets what no route matches; without it that is 404. */
+  /** Returns the handlers for a port. `api` receives the requests that match no route; without it they get 404. */
   port(
     routes: readonly Route[],
     api?: KubernetesApi,
   ): { handle: (request: HttpRequest, response: HttpResponse) => void; upgrade: (upgrade: HttpUpgrade) => void };
-  /** Refuses further requests to the Kubernetes API, and resolves when those under way have ended. Streams continue. */
+  /**
+   * Rejects further requests to the Kubernetes API, and resolves when those in progress have finished. Streams
+   * continue.
+   */
   settle(): Promise<void>;
 }
 
@@ -105,9 +109,9 @@ interface GateState {
   /** When each failure was last logged. A dead server behind the API fails every request in the same way. */
   loggedAtMs: BoundedCache<string, number>;
   longRunning: number;
-  /** Requests under way that are no streams. */
+  /** The number of requests in progress, not counting streams. */
   short: number;
-  /** Present when the server ends: called at the end of each such request. */
+  /** Set while the server is shutting down, and called when each such request finishes. */
   settling?: () => void;
 }
 
@@ -169,7 +173,8 @@ async function serve(state: GateState, handler: Handler, request: HttpRequest, r
   const caller = known instanceof Promise ? await known : known;
   const { identity, stranger } = caller;
   const newest = identity !== ANONYMOUS && readsNewest(request, target) ? askAhead(state.options) : undefined;
-  // The question leaves at the end of this turn. Its answer takes about as long as all that is to be done before the read.
+  // Yield so that the quorum read is sent now, at the end of this event-loop turn. Its response takes about as long as
+  // all the work that precedes the read.
   if (newest !== undefined) await new Promise<void>((resolve) => state.options.clock.soon(resolve));
   const info = infoOf(handler, request, target);
   const trail = state.audit?.begin(request, auditedUser(caller), info);
@@ -197,8 +202,8 @@ async function serve(state: GateState, handler: Handler, request: HttpRequest, r
 }
 
 /**
- * The paths of a route are its own: a port opened by the dashboard serves `/api/…` of the Pod behind it. @throws ApiError
- * 400.
+ * Parses the request's target. A route's path is never parsed as a Kubernetes path, because a port opened by the
+ * dashboard serves the `/api/…` paths of the Pod behind it. @throws ApiError 400.
  */
 function targetOf(handler: Handler, { url }: HttpRequest): Target {
   if (!isRoute(handler)) return parseTarget(url);
@@ -215,7 +220,10 @@ function permissionsOf({ needs }: Route, asked: Asked): Permission[] {
   return (typeof needs === 'function' ? needs : needs[1])(asked);
 }
 
-/** A route that needs a permission for a resource is recorded as a request for that resource. */
+/**
+ * Describes a request for audit and flow control. A route that needs permission on a resource is recorded as a request
+ * for that resource.
+ */
 function infoOf(handler: Handler, request: HttpRequest, target: Target): RequestInfo {
   const info = requestInfoOf(request, target);
   const [first] = isRoute(handler) ? permissionsOf(handler, askedOf(request, target)) : [];
@@ -226,8 +234,8 @@ function infoOf(handler: Handler, request: HttpRequest, target: Target): Request
 }
 
 /**
- * Bodies of these routes hold keys and tokens, so none is audited. They have no deadline and keep working while the server
- * stops, which is when operators ask for its status.
+ * Serves one of the node's own routes. Their bodies contain keys and tokens, so they are never audited. They have no
+ * deadline and keep working while the server stops, which is when operators ask for its status.
  */
 async function serveRoute(
   state: GateState,
@@ -249,7 +257,7 @@ async function serveRoute(
   let isMistake = false;
   try {
     if (caller.stranger !== undefined) throw caller.stranger as Error;
-    // Administrators must reach a node whose seats are all taken.
+    // Administrators skip flow control, because they must be able to reach a node whose seats are all taken.
     if (route.needs !== 'administrator' || !isAdministrator(request))
       seat = state.fairness.exempt(identity, info) ?? (await state.fairness.admit(identity, info));
     await requireNeed(state.options.registry, route, { ...asked, request, identity });
@@ -280,7 +288,7 @@ function replyTo({ options }: GateState, handler: Handler, error: unknown): Repl
 const isAdministrator = (request: HttpRequest): boolean =>
   !asksToStandIn(request) && certifiedIdentity(request)?.groups.includes('system:masters') === true;
 
-/** @throws ApiError 401, 403. */
+/** Checks that the caller meets the route's `needs`. @throws ApiError 401, 403. */
 async function requireNeed(
   registry: Registry,
   route: Route,
@@ -300,7 +308,7 @@ async function requireNeed(
   if (needs !== 'signed-in') await requireAny(registry, identity, permissionsOf(route, asked));
 }
 
-/** The refusal is that of the first permission. @throws ApiError 403. */
+/** Requires at least one of the permissions. The error is the denial of the first one. @throws ApiError 403. */
 async function requireAny(registry: Registry, identity: Identity, permissions: readonly Permission[]): Promise<void> {
   await consulting(registry, () => {
     let refusal: NotPermitted | undefined;
@@ -318,7 +326,7 @@ async function requireAny(registry: Registry, identity: Identity, permissions: r
   });
 }
 
-/** Reports the status that a route sends to the audit log. */
+/** Wraps a response so that the status which a route sends is recorded in the audit log. */
 class ObservedResponse implements HttpResponse {
   hasHead = false;
   readonly #inner: HttpResponse;
@@ -347,14 +355,14 @@ class ObservedResponse implements HttpResponse {
   onClose = (handle: () => void): void => this.#inner.onClose(handle);
 }
 
-/** Asks the quorum for a read. A failure surfaces in the read that uses it. */
+/** Starts the quorum read early. A failure surfaces in the read that uses the result. */
 function askAhead({ registry }: GateOptions): Promise<number> {
   const newest = registry.newest();
   newest.catch(() => undefined);
   return newest;
 }
 
-/** Returns true if the request reads an object or a list that must not be older than the request. */
+/** Whether the request is a linearizable read of an object or a list. */
 function readsNewest({ method }: HttpRequest, { route, query }: Target): boolean {
   const isRead = method === 'GET' && route.type === 'resource' && route.subresource === undefined && !route.legacyWatch;
   return isRead && (query.size === 0 || !(query.has('resourceVersion') || query.has('watch') || query.has('continue')));
@@ -365,7 +373,7 @@ function auditedUser({ identity, behind }: Caller): { identity: Identity; as?: I
   return behind === undefined ? { identity } : { identity: behind, as: identity };
 }
 
-/** Waits for a seat and then answers, within the deadline. */
+/** Waits for a seat and then serves the request, within the deadline. */
 async function serveInTurn(
   state: GateState,
   api: KubernetesApi,
@@ -395,7 +403,7 @@ async function serveInTurn(
       if (exchange.answered || exchange.response.closed) return;
     } else if (isWrite && exchange.request.headers['content-length'] === undefined)
       exchange.request = waitingIfLarge(exchange.request, () => admitLarge(BODY_BYTES_MAX));
-    // Administrators have seats of their own.
+    // Administrators skip the body reader, because they have their own seats.
     if (isServedHere && !exchange.identity.groups.includes('system:masters'))
       exchange.request = await state.bodyReader.take(exchange.identity.user, exchange.request);
     // A watch occupies its seat only while it starts; other streams take none.
@@ -433,7 +441,7 @@ const WRITES: ReadonlySet<string> = new Set(['create', 'update', 'patch', 'delet
 /** About the bytes that a request writes or reads. A body of unknown length is counted while it is read. */
 function bytesOf(registry: Registry, { request, query }: Exchange, info: RequestInfo): number {
   const announced = Number(request.headers['content-length'] ?? 0);
-  // A longer body is refused unread.
+  // A longer body counts as 0, because it is rejected without being read.
   const bodyBytes = announced <= BODY_BYTES_MAX ? announced : 0;
   return bytesOfRequest(info, { query, bodyBytes }, () => {
     const kind = registry.kinds.find(info);
@@ -453,13 +461,16 @@ async function queued(
   return await (waits?.during(admitted) ?? admitted);
 }
 
-/** The number of objects in the collection, from the local state; undefined when another server has them, or nobody. */
+/**
+ * Returns the number of objects in the collection, from the local state; undefined if the kind is aggregated or
+ * unknown.
+ */
 function storedCount(registry: Registry, { group, version, resource, namespace }: RequestInfo): number | undefined {
   const kind = registry.kinds.find({ group, version, resource });
   return kind === undefined ? undefined : registry.countOf(kind, namespace === '' ? undefined : namespace);
 }
 
-/** `?timeout=` shortens the deadline. @throws ApiError 400. */
+/** Starts the request's deadline, which `?timeout=` may shorten. @throws ApiError 400. */
 function armDeadline({ options, deadlines }: GateState, exchange: Exchange): Timer {
   const askedMs = durationMsOf(exchange.query, 'timeout');
   const deadlineMs = Math.min(askedMs ?? REQUEST_DEADLINE_MS, REQUEST_DEADLINE_MS);
@@ -516,7 +527,10 @@ async function serveUpgrade(state: GateState, handler: Handler, given: HttpUpgra
   }
 }
 
-/** Watches and logs over a WebSocket are ordinary requests; only their answer leaves over the WebSocket. */
+/**
+ * Returns whether a WebSocket upgrade is a watch or a log request. These are ordinary requests whose response is sent
+ * over the WebSocket.
+ */
 function answeredInMessages(registry: Registry, request: HttpRequest, target: Target): 'watch' | 'log' | undefined {
   if (!isWebSocket(request.headers) || isRemote(registry, target.route)) return undefined;
   const { verb, subresource } = requestInfoOf(request, target);
@@ -526,7 +540,10 @@ function answeredInMessages(registry: Registry, request: HttpRequest, target: Ta
 
 type Known = Caller & { stranger?: unknown };
 
-/** Authenticates the request, and counts and records a refusal like any other answer. It returns a promise only for tokens. */
+/**
+ * Authenticates the request. A failure is returned instead of thrown, so that it is counted and audited like any other
+ * response. Returns a promise only for tokens.
+ */
 function identified(registry: Registry, handler: Handler, given: HttpRequest): Known | Promise<Known> {
   const strange = (stranger: unknown): Known => {
     const behind = certifiedIdentity(given);
@@ -534,7 +551,8 @@ function identified(registry: Registry, handler: Handler, given: HttpRequest): K
   };
   try {
     const request = isRoute(handler) ? (handler.credentials?.(given) ?? given) : given;
-    // What an open route gets as a token is its own, such as a login of the dashboard: no webhook is to see it.
+    // A token sent to an open route belongs to that route, such as a dashboard login, and must not be shown to any
+    // webhook.
     if (isRoute(handler) && handler.needs === 'open') return { identity: certifiedIdentity(request) ?? ANONYMOUS };
     if (registry.webhook !== undefined && asksToStandIn(request))
       return consulting(registry, () => authenticate(registry, request)).catch(strange);
@@ -545,13 +563,13 @@ function identified(registry: Registry, handler: Handler, given: HttpRequest): K
   }
 }
 
-/** Returns true if the error is a mistake in our code. */
+/** Responds with an error. Returns true if the error is a bug in our code. */
 function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: unknown): boolean {
   const refusal = apiErrorOf(error, options.outage);
   const isMistake = !isFault(error);
   const nowMs = options.clock.monotonicMs();
   const isNews = (): boolean => nowMs - (loggedAtMs.get(refusal.message) ?? -Infinity) >= LOG_AGAIN_MS;
-  // These are problems of the cluster, and logged as such.
+  // These errors are already reported as cluster problems.
   const isReported = error instanceof WebhookRefusal || refusal.reason === 'InsufficientStorage';
   if (refusal.status >= 500 && !isReported && isNews()) {
     loggedAtMs.set(refusal.message, nowMs);
@@ -563,7 +581,7 @@ function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: u
     exchange.sendError(refusal);
     return isMistake;
   }
-  // The head has been sent: only a cut connection tells the client that the answer is incomplete.
+  // The head has already been sent, so only aborting the connection tells the client that the response is incomplete.
   if (!exchange.response.closed) exchange.response.abort(refusal.message);
   return isMistake;
 }

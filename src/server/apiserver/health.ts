@@ -6,7 +6,7 @@ import type { Exchange } from './exchange.ts';
 export interface HealthCheck {
   name: string;
   check(): string | undefined;
-  /** Something that is wrong and does not fail the check; `?verbose` shows it. */
+  /** Returns a problem that does not fail the check; `?verbose` shows it. */
   warning?(): string | undefined;
 }
 
@@ -31,7 +31,7 @@ export function checksOf(settings: HealthSettings, endpoint: HealthEndpoint): He
   ];
 }
 
-/** False when there is no check of this name. */
+/** Serves a health endpoint. Returns false if there is no check with the requested name. */
 export function sendHealth(exchange: Exchange, settings: HealthSettings, path: string): boolean {
   const [, endpoint = '', only, ...rest] = path.split('/');
   const checks = checksOf(settings, endpoint as HealthEndpoint);

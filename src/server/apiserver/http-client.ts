@@ -1,6 +1,6 @@
 /**
- * An HTTP/1.1 client over a byte stream into a Pod: one request and one answer. After a 101 the caller gets the connection,
- * otherwise it ends. It has only the parts that a proxy needs, all of them bounded. RFC 9112.
+ * A minimal HTTP/1.1 client over a byte stream into a Pod: one request and one response. After a 101 the caller gets
+ * the connection; otherwise it is closed. It implements only what a proxy needs, with every size bounded. RFC 9112.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
@@ -16,22 +16,22 @@ export interface SentRequest {
   /** The path with its query, percent-encoded. */
   target: string;
   headers: HeaderList;
-  /** The body in parts. It is chunked unless the headers have a `Content-Length`. Absent: no body. */
+  /** The body in parts, if there is one. It is sent chunked unless the headers have a `Content-Length`. */
   body?: AsyncIterable<Uint8Array>;
 }
 
 export interface Answer {
   status: number;
-  /** The names are in lower case. */
+  /** The response headers, with names in lower case. */
   headers: HeaderList;
-  /** After a 101: the bytes of the new protocol, until the other side ends. */
+  /** The response body. After a 101 it is the bytes of the new protocol, until the other side closes. */
   body: AsyncGenerator<Uint8Array>;
 }
 
 const bad = (why: string): Fault =>
   new Fault('HTTP_UPSTREAM', `the server in the pod sent no valid HTTP: ${why}`, 'never');
 
-/** @throws Fault HTTP_UPSTREAM, or those of the stream. */
+/** Sends one request over the stream and returns the response. @throws Fault HTTP_UPSTREAM, or those of the stream. */
 export async function askOver(stream: ByteStream, request: SentRequest): Promise<Answer> {
   const { body } = request;
   const isChunked = body !== undefined && headerOf(lowered(request.headers), 'content-length') === undefined;
@@ -43,11 +43,11 @@ export async function askOver(stream: ByteStream, request: SentRequest): Promise
   if (lines.some((line) => /[\r\n\0]/.test(line)))
     throw new Fault('HTTP_UPSTREAM', 'a request with a line break in its head is not sent', 'never');
   const head = new TextEncoder().encode(`${lines.join('\r\n')}\r\n\r\n`);
-  // This is not awaited: a server may answer before it has read the whole body.
+  // The write is not awaited, because a server may respond before it has read the whole body.
   void (async () => {
     await stream.write(head);
     if (body !== undefined) await writeBody(stream, body, isChunked);
-  })().catch((error: unknown) => stream.cancel(messageOf(error))); // The server must not take half a request for a whole one.
+  })().catch((error: unknown) => stream.cancel(messageOf(error))); // The stream is cancelled on failure, so that the server does not mistake a partial request for a complete one.
   const source = new Source(stream);
   for (let interim = 0; interim < INTERIM_ANSWERS_MAX; interim += 1) {
     const { status, headers } = parseHead(await source.head());
@@ -70,7 +70,7 @@ async function writeBody(stream: ByteStream, body: AsyncIterable<Uint8Array>, is
   if (isChunked) await stream.write(encoder.encode('0\r\n\r\n'));
 }
 
-/** Received bytes, which are read from the front. */
+/** A reader that buffers the bytes received on a stream. */
 class Source {
   readonly #stream: ByteStream;
   #bytes: Uint8Array = new Uint8Array();
@@ -91,7 +91,7 @@ class Source {
     this.#bytes = bytes;
   }
 
-  /** Everything before the empty line. */
+  /** Reads the response head, up to the empty line. */
   async head(): Promise<string> {
     return await this.#until('\r\n\r\n', HEAD_BYTES_MAX);
   }
@@ -155,7 +155,7 @@ export function headerOf(headers: HeaderList, wanted: string): string | undefine
   return headers.find(([name]) => name === wanted)?.[1];
 }
 
-/** RFC 9112 §6.3. */
+/** Selects how the response body is delimited (RFC 9112 §6.3). */
 function bodyOf(at: {
   source: Source;
   status: number;
@@ -173,7 +173,7 @@ function bodyOf(at: {
 }
 
 async function* nothing(): AsyncGenerator<Uint8Array> {
-  // This answer has no body.
+  // This response has no body.
 }
 
 async function* toTheEnd(source: Source): AsyncGenerator<Uint8Array> {

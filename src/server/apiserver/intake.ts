@@ -1,6 +1,6 @@
 /**
- * Reads bodies before the request takes a seat, so that a slow client does not block others. The number and the size of bodies
- * that are being read are limited, for each user and for all.
+ * Reads request bodies before the request takes a seat, so that a slow client does not block others. The number and
+ * total size of bodies being read are limited, per user and overall.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -8,13 +8,13 @@ import type { HttpRequest } from '#src/base/ports/http.ts';
 import { BODY_BYTES_MAX, BODY_TIMEOUT_MS } from './body.ts';
 import { RETRY_AFTER_SECONDS } from './status.ts';
 
-/** Bodies of one user that are being read, and the size they may have together. */
+/** The maximum number of one user's bodies being read at once, and their maximum total size. */
 export const READING_PER_USER_MAX = 200;
 export const READING_BYTES_PER_USER_MAX = 64 * 1024 * 1024;
-/** The same for all users together. */
+/** The maximum number of bodies being read at once across all users, and their maximum total size. */
 export const READING_MAX = 4_000;
 export const READING_BYTES_MAX = 256 * 1024 * 1024;
-/** A body up to this size, such as a node's Lease, is read also while large ones take all those bytes. */
+/** A body up to this size, such as a node's Lease, is read even when large bodies have used up the byte limit. */
 const SMALL_BYTES = 4096;
 
 interface Held {
@@ -28,10 +28,10 @@ export class BodyReader {
   readonly #users = new Map<string, Held>();
   readonly #all: Held = { requests: 0, bytes: 0 };
 
-  /** The request with its body, or with the fault of reading it. @throws ApiError 429. */
+  /** Reads the body, and returns a request that yields it or the fault from reading it. @throws ApiError 429. */
   async take(user: string, request: HttpRequest): Promise<HttpRequest> {
     if (!METHODS.has(request.method)) return request;
-    // A body that is too long is not read: the handler that asks for it gets the refusal.
+    // A body that is too long is not read; the handler gets the error when it asks for the body.
     const bytes = Math.min(expectedBytes(request), BODY_BYTES_MAX);
     const held = this.#hold(user, bytes);
     let body: () => Promise<Uint8Array>;
@@ -82,7 +82,7 @@ export class BodyReader {
   }
 }
 
-/** The announced size; a chunked body may reach the limit. */
+/** Returns the declared size of the body. A chunked body is assumed to reach the limit. */
 function expectedBytes({ headers, httpVersion }: HttpRequest): number {
   const announced = headers['content-length'];
   if (announced !== undefined) return Number(announced) || 0;

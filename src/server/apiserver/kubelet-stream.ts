@@ -1,11 +1,14 @@
-/** Opens a stream to the kubelet of a Pod, with refusals in the words of Kubernetes. */
+/** Opens a stream to a Pod's kubelet, and reports errors with Kubernetes' wording. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 
-/** @throws ApiError 400 for a Pod without a node and when the kubelet refuses, 500 when the kubelet cannot be reached. */
+/**
+ * Opens the stream. @throws ApiError 400 for a Pod without a node or if the kubelet rejects the request, 500 if the
+ * kubelet is unreachable.
+ */
 export async function openKubeletStream(
   streams: Peers,
   pod: Pod,
@@ -25,7 +28,7 @@ export async function openKubeletStream(
   }
 }
 
-/** The refusals of a kubelet. A Pod that the kubelet does not know is new, or is just being removed. */
+/** Converts a kubelet's error to an API error. A Pod that the kubelet does not know is either new or being removed. */
 export function refusalOf(error: unknown, { metadata, spec, status }: Pod): unknown {
   const name = metadata.name ?? '';
   if (isFault(error, 'KUBELET_NO_POD')) {

@@ -1,4 +1,7 @@
-/** Answers a LIST: joins stored bytes with commas and sends them in chunks, with pauses for other work. */
+/**
+ * Sends a LIST response: joins the stored bytes with commas and sends them in chunks, yielding to other work in
+ * between.
+ */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { byteLengthOf } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
@@ -15,7 +18,7 @@ export const LIST_CHUNK_BYTES = 256 * 1024;
 /** A client that reads nothing for this long is cut off. */
 export const STALLED_READER_MS = 30_000;
 
-/** More objects than a list sends before it first waits in line. */
+/** How many leading objects are checked for large ones: more than a list sends before it first yields. */
 const FIRST_OBJECTS = 1000;
 
 /** A larger object is sent in pieces, so that a chunk costs the same whatever the size of the objects. */
@@ -59,7 +62,7 @@ export async function sendList(exchange: Exchange, presenter: Presenter, list: R
   await sendJoined({ exchange, clock }, utf8(start), pieces, utf8(']}\n'));
 }
 
-/** Stored bytes, or objects that are converted while they are sent. */
+/** Yields each object's bytes: the stored bytes, or those of an object converted while the list is sent. */
 function* bytesOf(items: RawObject[]): Generator<Uint8Array> {
   for (const item of items) yield item.bytes;
 }
@@ -69,7 +72,7 @@ function* lazily(items: RawObject[], version: 'v1' | 'v1beta1'): Generator<Uint8
   for (const item of items) yield joined([start, item.metadata(), PARTIAL_END]);
 }
 
-/** Table rows are made while they are sent, so that a long table does not hold the event loop. */
+/** Yields table rows as they are sent, so that a long table does not block the event loop. */
 function* rowsOf(presenter: Presenter, items: RawObject[]): Generator<Uint8Array> {
   for (const item of items) {
     const { rows } = tableFor(presenter, [item.object()], {});
@@ -77,7 +80,7 @@ function* rowsOf(presenter: Presenter, items: RawObject[]): Generator<Uint8Array
   }
 }
 
-/** Collects pieces into chunks; an answer shorter than one chunk is sent at once, with its length. */
+/** Collects pieces into chunks. A response shorter than one chunk is sent at once, with a Content-Length. */
 async function sendJoined(
   to: { exchange: Exchange; clock: Clock },
   start: Uint8Array,
@@ -127,7 +130,10 @@ export function joined(pieces: readonly Uint8Array[]): Uint8Array {
   return whole;
 }
 
-/** False when the client has gone, or was cut off because it read nothing. */
+/**
+ * Writes a chunk and yields to other work. Returns false if the client has disconnected, or was cut off for not
+ * reading.
+ */
 export async function writeAndYield(
   exchange: Exchange,
   clock: Clock,
@@ -149,7 +155,7 @@ async function drained(response: Exchange['response'], clock: Clock): Promise<vo
   try {
     await response.drained();
   } catch {
-    // The client has gone, which `closed` reports.
+    // The client has disconnected, which `closed` reports.
   }
   timer.cancel();
 }

@@ -1,4 +1,4 @@
-/** Content negotiation: selects the form of an answer by the Accept header. */
+/** Content negotiation: selects the format of a response from the Accept header. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
 export type Presentation =
@@ -10,7 +10,7 @@ export type Presentation =
 
 const YAML_TYPE = 'application/yaml';
 export const PROTOBUF_TYPE = 'application/vnd.kubernetes.protobuf';
-/** Alternatives of one Accept header that are considered. */
+/** The maximum number of alternatives considered in one Accept header. */
 const ALTERNATIVES_MAX = 32;
 
 interface MediaRange {
@@ -19,7 +19,7 @@ interface MediaRange {
   quality: number;
 }
 
-/** Clients send the same few headers again and again. */
+/** A cache of parsed Accept headers, since clients keep sending the same few. */
 const known = new BoundedCache<string, readonly MediaRange[]>({ bytesMax: MIB / 4 });
 
 function parseAccept(accept: string): readonly MediaRange[] {
@@ -54,8 +54,8 @@ function isJson(type: string): boolean {
 }
 
 /**
- * The first requested form that is in `allowed`; undefined when there is none (406). Protobuf is only an encoding of whole
- * objects (protobuf-answer.ts); tables and metadata are sent as JSON.
+ * Returns the first requested form that is in `allowed`; undefined if there is none (406). Protobuf is only an encoding
+ * of whole objects (protobuf-answer.ts); tables and metadata are sent as JSON.
  */
 export function negotiate(accept: string | undefined, allowed: Presentation['form'][]): Presentation | undefined {
   if (accept === undefined || accept.trim() === '') return { form: 'object' };
@@ -70,7 +70,7 @@ export function negotiate(accept: string | undefined, allowed: Presentation['for
     const found = presentationOf(range.parameters, allowed);
     if (found !== undefined) return found;
   }
-  // client-go may accept only protobuf, but reads a JSON answer by its Content-Type.
+  // client-go may accept only protobuf, but still reads a JSON response based on its Content-Type.
   return protobufAsked ? { form: 'object' } : undefined;
 }
 

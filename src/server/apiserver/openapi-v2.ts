@@ -1,17 +1,20 @@
 /**
- * `/openapi/v2`: one document for all groups, in JSON and in the protobuf form that kubectl before 1.29 asks for. It is made
- * from the v3 documents at the first request, in slices, and kept until one of them changes.
+ * `/openapi/v2`: one document for all groups, in JSON and in the protobuf form that kubectl before 1.29 requests. It is
+ * generated from the v3 documents on the first request, yielding to other work, and cached until one of them changes.
  */
 import { swaggerProtobufParts } from '#src/api/openapi-v2-protobuf.ts';
 import { emptySwagger, type Json, type SwaggerDocument, swaggerSteps } from '#src/api/openapi-v2.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 
-/** Bytes that are made between two turns of the event loop. */
+/** The number of bytes generated per event-loop turn. */
 const SLICE_BYTES = 64 * 1024;
-/** Paths and types that are converted between two turns of the event loop. */
+/** The number of paths and types converted per event-loop turn. */
 export const STEPS_A_TURN = 32;
-/** Old clients ask for a type with an at-sign, which is not valid: the answer has a dot, as in Kubernetes. */
+/**
+ * Matches the requested protobuf type. Old clients write it with an at-sign, which is invalid; the response uses a dot,
+ * as in Kubernetes.
+ */
 const PROTOBUF_ASKED = /application\/com\.github\.proto-openapi\.spec\.v2[.@]v1\.0\+protobuf/;
 const PROTOBUF_TYPE = 'application/com.github.proto-openapi.spec.v2.v1.0+protobuf';
 
@@ -35,7 +38,7 @@ export function createSwaggerMaker(clock: Clock, documents: () => Promise<readon
     const sources = await documents();
     const hash = sources.map((source) => source.hash).join('');
     if (hash !== madeOf) [madeOf, forms] = [hash, {}];
-    // Requests that come meanwhile wait for the same document.
+    // Concurrent requests wait for the same document.
     if (!PROTOBUF_ASKED.test(accept)) {
       forms.json ??= makeJson(clock, sources);
       return { bytes: await forms.json, contentType: 'application/json', hash };

@@ -1,4 +1,4 @@
-/** Answers all paths that are no resources: discovery, OpenAPI, version, health. */
+/** Serves all non-resource paths: discovery, OpenAPI, version and health. */
 import {
   aggregatedDiscovery,
   apiGroup,
@@ -25,7 +25,7 @@ import type { RemoteOpenApi } from './remote-openapi.ts';
 export interface VersionInfo {
   major: string;
   minor: string;
-  /** `v1.36.0+kontiki.0.3.0.abc1234` */
+  /** The version string, such as `v1.36.0+kontiki.0.3.0.abc1234`. */
   gitVersion: string;
   gitCommit: string;
   gitTreeState: string;
@@ -38,20 +38,20 @@ export interface VersionInfo {
 export interface PathSettings extends HealthSettings {
   clock: Clock;
   version: VersionInfo;
-  /** `host:port`, which `/api` shows. */
+  /** The server's `host:port`, which `/api` reports. */
   serverAddress: string;
-  /** The served kinds; the array is the same as long as nothing has changed. */
+  /** Returns the served kinds. The same array is returned as long as nothing has changed. */
   kinds(): readonly Kind[];
-  /** Groups of other API servers, in the form of aggregated discovery. */
+  /** Returns the groups of aggregated API servers, in the form of aggregated discovery. */
   remoteGroups(): Promise<RemoteGroup[]>;
   /** The OpenAPI v3 documents of those groups. */
   remoteOpenApi: RemoteOpenApi;
   describe?: Describe | undefined;
-  /** The keys of tokens, whose public half is shown; absent if there are no tokens. */
+  /** The token signing keys, whose public halves are published; absent if the server issues no tokens. */
   tokens?: TokenKeys | undefined;
 }
 
-/** Answers the request; false when nothing has this path. */
+/** Serves a non-resource path. Returns false if the path is unknown. */
 export type PathHandler = (exchange: Exchange, path: string) => Promise<boolean>;
 
 interface CachedDocument {
@@ -77,7 +77,7 @@ export function createPaths(settings: PathSettings): PathHandler {
     documents.delete(path);
     const parts = openApiV3Parts(path, settings.describe, kinds.length === 0 ? served : kinds);
     if (parts === undefined) return undefined;
-    // Requests that come meanwhile wait for the same document.
+    // Concurrent requests wait for the same document.
     const made = makeDocument(settings.clock, parts);
     documents.set(path, { kinds, made });
     try {
@@ -122,14 +122,17 @@ export function createPaths(settings: PathSettings): PathHandler {
 
 const ISSUER_PATHS = { configuration: '/.well-known/openid-configuration', keys: '/openid/v1/jwks' };
 
-/** For programs that verify tokens themselves (OpenID Connect Discovery); they may keep the document for an hour. */
+/**
+ * Sends an OpenID Connect Discovery document, for programs that verify tokens themselves. They may cache it for an
+ * hour.
+ */
 function sendIssuer(exchange: Exchange, contentType: string, document: object): void {
   exchange.sendBytes(200, contentType, utf8(JSON.stringify(document)), { 'cache-control': 'public, max-age=3600' });
 }
 
 type DocumentOf = (path: string) => Promise<CachedDocument | undefined>;
 
-/** Characters that are made between two turns of the event loop. */
+/** The number of characters generated per event-loop turn. */
 const SLICE_CHARACTERS = 64 * 1024;
 
 async function makeDocument(clock: Clock, parts: Iterable<string>): Promise<CachedDocument> {
@@ -143,7 +146,7 @@ async function makeDocument(clock: Clock, parts: Iterable<string>): Promise<Cach
   return { bytes, hash: hashOf(bytes) };
 }
 
-/** All paths that are no resources, in the order of kube-apiserver. */
+/** Lists all non-resource paths, in kube-apiserver's order. */
 function rootPaths(settings: PathSettings): string[] {
   const groups = openApiV3Paths(settings.kinds());
   const health = HEALTH_ENDPOINTS.flatMap((endpoint) => [
@@ -193,7 +196,7 @@ async function sendDiscovery(exchange: Exchange, settings: PathSettings, root: '
   const remote = root === 'api' ? [] : await settings.remoteGroups();
   const items = remote.map(({ name, versions }) => ({ metadata: { name, creationTimestamp: null }, versions }));
   const bytes = utf8(JSON.stringify({ ...own, items: [...own.items, ...items] }));
-  // The content type of the answer must name the version, or kubectl 1.27 reads nothing from it.
+  // The response's content type must name the version, or kubectl 1.27 reads nothing from it.
   const contentType = `application/json;g=apidiscovery.k8s.io;v=${presentation.version};as=APIGroupDiscoveryList`;
   sendTagged(exchange, { bytes, hash: hashOf(bytes) }, contentType, { vary: 'Accept' });
 }
@@ -214,7 +217,7 @@ function sendGroup(exchange: Exchange, path: string, kinds: readonly Kind[]): bo
 async function sendOpenApiIndex(exchange: Exchange, settings: PathSettings, documentOf: DocumentOf): Promise<void> {
   const paths: Record<string, { serverRelativeURL: string }> = {};
   for (const path of openApiDocuments(settings.kinds())) {
-    // Each hash needs its whole document once.
+    // Computing a hash requires generating the whole document once.
     paths[path] = { serverRelativeURL: `/openapi/v3/${path}?hash=${(await documentOf(path))?.hash ?? ''}` };
   }
   for (const [path, hash] of await settings.remoteOpenApi.index())
@@ -254,7 +257,9 @@ function sendTagged(
   exchange.sendBytes(200, contentType, document.bytes, { etag, ...headers });
 }
 
-/** FNV-1a over words of four bytes, in two lanes of 32 bits. It identifies bytes, but is no proof. */
+/**
+ * Hashes bytes with FNV-1a over four-byte words, in two 32-bit lanes. It identifies content, but is not cryptographic.
+ */
 export function hashOf(bytes: Uint8Array): string {
   let low = FNV_START;
   let high = 0xcbf29ce4;

@@ -16,10 +16,11 @@ import { chosenContainer } from './pod-logs.ts';
 import { booleanOf } from './query.ts';
 import { clientDrained, idleGuard } from './stream-socket.ts';
 
-/** This version can close stdin (KEP-4006). */
+/** The protocol version that can close stdin (KEP-4006). */
 export const CLOSING_EXEC_PROTOCOL = 'v5.channel.k8s.io';
 /**
- * The newest comes first. The oldest reports the outcome as plain text; a client that offers no protocol gets it.
+ * The supported protocols, newest first. The oldest reports the outcome as plain text, and is used for a client that
+ * offers no protocol.
  */
 export const WEBSOCKET_EXEC_PROTOCOLS = [
   CLOSING_EXEC_PROTOCOL,
@@ -30,7 +31,7 @@ export const WEBSOCKET_EXEC_PROTOCOLS = [
 ];
 /** The longest message that is relayed in either direction. */
 export const EXEC_MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
-/** Bytes from the client that may wait for the kubelet; beyond it the server stops reading from the client. */
+/** The maximum number of client bytes buffered for the kubelet; beyond it the server stops reading from the client. */
 const PENDING_BYTES_MAX = 1024 * 1024;
 
 /** The header of a `kubelet.exec` stream; `attach` connects to the main process of the container. */
@@ -47,7 +48,7 @@ export interface ExecRequest {
   tty: boolean;
 }
 
-/** The outcome in the form of the protocol: a Status, or before v4 the text of a failure. */
+/** Encodes the outcome for the protocol: a Status, or before v4 the text of a failure. */
 export function statusFor(protocol: string, status: Uint8Array): Uint8Array {
   if (/^v[45]\./.test(protocol)) return status;
   const { status: outcome, message } = JSON.parse(new TextDecoder().decode(status)) as {
@@ -57,7 +58,7 @@ export function statusFor(protocol: string, status: Uint8Array): Uint8Array {
   return new TextEncoder().encode(outcome === 'Success' ? '' : (message ?? 'unknown error'));
 }
 
-/** Relays from the handshake until one side ends. Never rejects. */
+/** Relays messages from the handshake until one side closes. Never rejects. */
 export async function relayWebSocketExec(
   socket: HttpWebSocket,
   stream: ByteStream,
@@ -73,7 +74,7 @@ export async function relayWebSocketExec(
   idle.stop();
 }
 
-/** @throws ApiError 400. */
+/** Parses the query of exec or attach. @throws ApiError 400. */
 export function execRequestOf(query: URLSearchParams, pod: Pod, attach: boolean): ExecRequest {
   const name = pod.metadata.name ?? '';
   const container = chosenContainer(query, pod);
@@ -88,7 +89,7 @@ export function execRequestOf(query: URLSearchParams, pod: Pod, attach: boolean)
   const streams = { stdin: flag('stdin'), stdout: flag('stdout'), stderr: flag('stderr'), tty: flag('tty') };
   if (!streams.stdin && !streams.stdout && !streams.stderr)
     throw badRequest('must specify at least one of stdin, stdout or stderr');
-  // A terminal has a single output. Kubernetes refuses a separate stderr only from old clients.
+  // A terminal has a single output, so stderr is dropped. Kubernetes rejects a separate stderr only from old clients.
   if (streams.tty) streams.stderr = false;
   return {
     namespace: pod.metadata.namespace ?? '',

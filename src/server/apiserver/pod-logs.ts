@@ -50,14 +50,15 @@ export async function sendPodLogs(
   await relayPodLogs(exchange, { pod, request, streams, clock: at.clock });
 }
 
-/** The caller has checked the permission. */
+/** Streams a Pod's log to the client. The caller must have checked the permission. */
 export async function relayPodLogs(
   exchange: Exchange,
   { pod, request, streams, clock }: { pod: Pod; request: LogRequest; streams: Peers; clock: Clock },
 ): Promise<void> {
   refuseUnstarted(pod, request);
   const stream = await openKubeletStream(streams, pod, { method: 'kubelet.logs', header: request });
-  // The head is sent at once: a client that follows a quiet container would otherwise think that the server does not answer.
+  // The head is sent at once; otherwise a client that follows a quiet container would think that the server is not
+  // responding.
   if (request.follow && !exchange.head(200, LOG_HEADERS)) {
     stream.cancel('the reader of the log went away');
     return;
@@ -119,7 +120,10 @@ export function chosenContainer(query: URLSearchParams, pod: Pod): string {
   );
 }
 
-/** @throws ApiError 400 for options that cannot be parsed or an unknown container, 422 for invalid values. */
+/**
+ * Parses the query of a log request. @throws ApiError 400 for options that cannot be parsed or an unknown container,
+ * 422 for invalid values.
+ */
 export function logRequestOf(query: URLSearchParams, pod: Pod): LogRequest {
   const name = pod.metadata.name ?? '';
   const sinceTime = query.get('sinceTime');
@@ -171,7 +175,10 @@ interface ContainerState {
   lastState?: { terminated?: object };
 }
 
-/** A container that has not started has no log. The refusal has Kubernetes' wording, which users search for. */
+/**
+ * Rejects a request for a container that has not started, and so has no log. The error uses Kubernetes' wording, which
+ * users search for.
+ */
 function refuseUnstarted(pod: Pod, request: LogRequest): void {
   const status = pod.status as
     | {

@@ -1,4 +1,4 @@
-/** exec, attach and port-forward of a Pod, once it is known who asks and for which Pod. */
+/** Serves exec, attach and port-forward for a Pod, after the user has been authorized and the Pod has been found. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
@@ -32,7 +32,7 @@ export interface PodUpgrade {
   clock: Clock;
 }
 
-/** The caller has checked the permission. @throws ApiError until the handshake. */
+/** Serves the stream. The caller must have checked the permission. @throws ApiError before the handshake. */
 export async function servePodStream(asked: PodUpgrade, what: string): Promise<void> {
   if (what === 'portforward') await servePortForward(asked);
   else await serveExec(asked, what === 'attach');
@@ -42,7 +42,7 @@ async function serveExec({ upgrade, query, pod, streams, clock }: PodUpgrade, at
   const { headers } = upgrade.request;
   const request = execRequestOf(query, pod, attach);
   const isSpdy = upgradeKind(headers) === 'spdy';
-  // After a refused WebSocket kubectl tries SPDY and shows what that one was refused for.
+  // If the WebSocket is rejected, kubectl retries with SPDY and shows the error from that attempt.
   const protocol = isSpdy
     ? negotiateSpdy(headers, SPDY_EXEC_PROTOCOLS)
     : negotiateWebSocket(headers, WEBSOCKET_EXEC_PROTOCOLS);
@@ -58,7 +58,10 @@ async function serveExec({ upgrade, query, pod, streams, clock }: PodUpgrade, at
   }
 }
 
-/** An empty message there tells a client of the older protocols that the command has begun, as Kubernetes does. */
+/**
+ * Returns the first output channel. As in Kubernetes, an empty message on it tells a client of the older protocols that
+ * the command has started.
+ */
 function firstOutput({ stdout, stderr }: ExecRequest): number {
   if (stdout) return 1;
   return stderr ? 2 : 3;

@@ -1,7 +1,7 @@
 /**
- * port-forward. Each connection is a pair of SPDY streams, `error` and `data`, with the same `requestID`, and a stream of bytes
- * to the kubelet of the Pod. SPDY has a socket of its own (kubectl until 1.30) or is inside a WebSocket. Clients without SPDY
- * use channels of a WebSocket instead: two for each port, data and then error.
+ * port-forward. Each connection is a pair of SPDY streams, `error` and `data`, with the same `requestID`, plus a byte
+ * stream to the Pod's kubelet. SPDY runs on its own socket (kubectl up to 1.30) or inside a WebSocket. Clients without
+ * SPDY use WebSocket channels instead: two for each port, data and then error.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -22,10 +22,10 @@ export const PORT_FORWARD_CHANNELS = [
   'base64.channel.k8s.io',
   PORT_FORWARD_PROTOCOL,
 ];
-/** Time for the second stream of a pair to open. */
+/** How long to wait for the second stream of a pair. */
 const PAIR_WITHIN_MS = 30_000;
 const PAIRS_WAITING_MAX = 256;
-/** Ports that one WebSocket with channels may have. */
+/** The maximum number of ports on one WebSocket with channels. */
 const CHANNEL_PORTS_MAX = 64;
 const CHANNEL_PENDING_BYTES_MAX = 1024 * 1024;
 
@@ -62,7 +62,7 @@ export class PortForwarder {
     this.#target = target;
   }
 
-  /** @throws Fault to refuse the stream. */
+  /** Accepts a new SPDY stream. @throws Fault to reject it. */
   add(stream: SpdyStream): void {
     const type = stream.headers.get('streamtype') ?? '';
     if (type !== 'error' && type !== 'data')
@@ -70,7 +70,7 @@ export class PortForwarder {
     const port = Number(stream.headers.get('port'));
     if (!Number.isInteger(port) || port < 1 || port > 65_535)
       throw new Fault('FORWARD_STREAM', '"port" header is required', 'never');
-    // Old clients send no numbers: their data stream follows its error stream.
+    // Old clients send no request id; their data stream directly follows its error stream.
     const id = stream.headers.get('requestid') ?? `stream ${type === 'error' ? stream.id : stream.id - 2}`;
     const other = this.#waiting.get(id);
     if (other === undefined) {
@@ -98,8 +98,9 @@ export class PortForwarder {
 }
 
 /**
- * Only a port that cannot be reached is reported on the error stream: kubectl ends all of its forwarding with the first thing
- * that it reads there. A connection that breaks later, from whichever side, is over, and no other one with it.
+ * Forwards one connection. Only an unreachable port is reported on the error stream, because kubectl stops all its
+ * forwarding as soon as it reads anything there. If a connection breaks later, on either side, only that connection
+ * ends.
  */
 async function forward(
   target: ForwardTarget,
@@ -110,25 +111,25 @@ async function forward(
   try {
     stream = await dialPod(target, port);
   } catch (why) {
-    await error.write(forwardFailure(target, port, why)).catch(() => undefined); // The client has gone.
+    await error.write(forwardFailure(target, port, why)).catch(() => undefined); // A failed write is ignored, since it means that the client has disconnected.
     error.end();
     data.reset('the port could not be reached');
     return;
   }
   data.onClose((broken) => {
-    // When both sides have ended there is no reason to cut the stream: the client's last bytes are still on their way.
+    // The stream is not cancelled after a clean close, because the client's last bytes may still be in flight.
     if (broken) stream.cancel('the client closed the connection');
   });
   void copyIn(data, stream);
   try {
     for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read()) await data.write(chunk);
   } catch {
-    // The server has reset the connection, or the client has. The end follows in any case: with a reset, kubectl would
-    // throw away what it has not read yet, such as the answer of a server that did not read its whole request.
+    // The server or the client has reset the connection. The stream is still ended normally, because after a reset
+    // kubectl would discard unread data, such as the response of a server that did not read the whole request.
   }
   data.end();
-  // The end of the error stream tells the client that no failure comes any more. Some clients wait for it before they close
-  // theirs.
+  // Closing the error stream tells the client that no failure will follow. Some clients wait for that before they close
+  // their side.
   error.end();
 }
 
@@ -136,7 +137,8 @@ async function copyIn(data: SpdyStream, stream: ByteStream): Promise<void> {
   try {
     let isGone = false;
     for (let chunk = await data.read(); chunk !== undefined; chunk = await data.read()) {
-      // The stream is read to its end also when the Pod takes no more: unread bytes stop all streams of the client.
+      // The stream is drained even if the Pod accepts no more data, because unread bytes would block all of the
+      // client's streams.
       if (!isGone) await stream.write(chunk).catch(() => (isGone = true));
     }
     stream.end();
@@ -145,7 +147,7 @@ async function copyIn(data: SpdyStream, stream: ByteStream): Promise<void> {
   }
 }
 
-/** `?ports=80,443&ports=8080`. @throws ApiError 400. */
+/** Parses the ports from a query such as `?ports=80,443&ports=8080`. @throws ApiError 400. */
 export function channelPorts(query: URLSearchParams): number[] {
   const texts = query.getAll('ports').flatMap((list) => list.split(','));
   if (texts.length === 0) throw badRequest('query parameter "ports" is required');
@@ -158,7 +160,10 @@ export function channelPorts(query: URLSearchParams): number[] {
   });
 }
 
-/** Channel 2i is the data of port i, 2i + 1 its error; each begins with the port in two bytes, little-endian. */
+/**
+ * Forwards ports over WebSocket channels. Channel 2i carries the data of port i, and 2i + 1 its errors; each starts
+ * with the port number in two bytes, little-endian.
+ */
 export async function forwardChannels(socket: HttpWebSocket, target: ForwardTarget, ports: number[]): Promise<void> {
   const { clock } = target;
   const closed = Promise.withResolvers<void>();
@@ -235,7 +240,7 @@ function startChannel(
       last = last.then(async () => await (await dialled).write(bytes));
       await last.catch(() => undefined); // The reading side reports the failure.
     },
-    cancel: () => void dialled.then((stream) => stream.cancel('the client went away')).catch(() => undefined), // The stream was never opened.
+    cancel: () => void dialled.then((stream) => stream.cancel('the client went away')).catch(() => undefined), // If dialing failed, there is no stream to cancel.
     over: run(),
   };
 }

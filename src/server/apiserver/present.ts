@@ -1,4 +1,4 @@
-/** Brings objects into the requested form: whole, as table rows, or only their metadata. */
+/** Converts objects to the requested form: complete, as table rows, or metadata only. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -24,7 +24,7 @@ export function includeObjectOf(query: URLSearchParams): IncludeObject {
   throw badRequest(`unrecognized includeObject value: ${JSON.stringify(text)}`);
 }
 
-/** @throws ApiError 406 when the server has none of the requested forms. */
+/** Negotiates the form of the response. @throws ApiError 406 if the server supports none of the requested forms. */
 export function presentationOf(accept: string | undefined, allowed: Presentation['form'][]): Presentation {
   const found = negotiate(accept, allowed);
   if (found !== undefined) return found;
@@ -46,14 +46,14 @@ export function partialOf(object: KubeObject, version: 'v1' | 'v1beta1'): KubeOb
   };
 }
 
-/** A PartialObjectMetadata from the bytes of a `metadata`. */
+/** Returns the bytes that precede the `metadata` bytes in a PartialObjectMetadata. */
 export function partialStart(version: 'v1' | 'v1beta1'): Uint8Array {
   return utf8(`{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/${version}","metadata":`);
 }
 
 export const PARTIAL_END = utf8('}');
 
-/** The answer with a single object. */
+/** Returns the response body for a single object. */
 export function presentOne(presenter: Presenter, object: KubeObject): unknown {
   const { presentation } = presenter;
   if (presentation.form === 'table') {

@@ -1,6 +1,6 @@
 /**
- * Answers in protobuf, which client-go prefers for built-in kinds. Kinds without a protobuf form (custom resources,
- * definitions, tables, discovery) and large answers are sent as JSON, which these clients also read.
+ * Sends responses in protobuf, which client-go prefers for built-in kinds. Kinds without a protobuf form (custom
+ * resources, CRDs, tables, discovery) and large responses are sent as JSON, which these clients also read.
  */
 import {
   encodeProtobufEvent,
@@ -16,8 +16,8 @@ import { prefersProtobuf, PROTOBUF_TYPE } from './negotiate.ts';
 import type { Presenter } from './present.ts';
 
 /**
- * The size of a list as JSON. A protobuf list is built in memory, since its length comes first; a longer list is streamed as
- * JSON.
+ * The maximum size of a protobuf list, measured as JSON. A protobuf list is built in memory, since its length comes
+ * first; a longer list is streamed as JSON.
  */
 export const PROTOBUF_LIST_BYTES_MAX = 16 * 1024 * 1024;
 /** JSON bytes that are encoded before other work may run. */
@@ -31,7 +31,7 @@ export function wantsProtobuf(exchange: Exchange, { presentation, kind }: Presen
   );
 }
 
-/** False: the client does not prefer protobuf, or the answer is too long. */
+/** Sends a list in protobuf. Returns false if the client does not prefer protobuf, or the list is too long. */
 export async function sendProtobufList(
   exchange: Exchange,
   presenter: Presenter,
@@ -51,7 +51,7 @@ export async function sendProtobufList(
   return true;
 }
 
-/** Encodes events, bookmarks and errors. */
+/** Encodes a watch event, bookmark or error in protobuf. */
 export function eventFrame(type: string, object: object): Uint8Array {
   return encodeProtobufEvent(type, encodeProtobufObject(object as Record<string, unknown>) ?? new Uint8Array());
 }

@@ -32,7 +32,7 @@ const URL_ATTRIBUTES: Record<string, readonly string[]> = {
   source: ['src'],
   video: ['poster', 'src'],
 };
-/** Tags that contain plain text until their end tag, whatever it looks like. */
+/** The tags whose content is raw text up to their end tag, even if it looks like markup. */
 const RAW_TEXT = new Set(['iframe', 'noembed', 'noframes', 'script', 'style', 'textarea', 'title', 'xmp']);
 /** A longer tag is not rewritten. */
 const TAG_BYTES_MAX = 64 * 1024;
@@ -44,13 +44,13 @@ const DOUBLE = 0x22;
 const SINGLE = 0x27;
 
 export interface PageAddress {
-  /** The names of the server for the client and for the proxy: links to either lead to the server itself. */
+  /** The server's host names as the client and the proxy see them. Links to either point to the server itself. */
   hosts: readonly string[];
   /** The path of the server's root for the client, without a slash at the end. */
   prefix: string;
 }
 
-/** The link as the client must follow it. Relative links and those to other servers do not change. */
+/** Returns the link that the client must follow. Relative links and links to other servers are unchanged. */
 export function rewriteLink(link: string, { hosts, prefix }: PageAddress): string {
   const [, host, rest] = /^(?:https?:)?\/\/([^/?#]*)(.*)$/is.exec(link) ?? [];
   const path = host === undefined ? link : hosts.includes(host) ? (rest ?? '') : '';
@@ -63,7 +63,7 @@ export class LinkRewriter {
   readonly #address: PageAddress;
   /** The beginning of a tag whose end has not arrived yet. */
   #held: Uint8Array = new Uint8Array();
-  /** The text that ends the present comment or raw text, in lower case. */
+  /** The text that ends the current comment or raw text, in lower case. */
   #until: string | undefined;
 
   constructor(address: PageAddress) {
@@ -89,7 +89,7 @@ export class LinkRewriter {
         this.#until = undefined;
         continue;
       }
-      // Enough characters to recognize a comment.
+      // Wait until there are enough characters to recognize a comment.
       if (bytes.length < at + 4) break;
       if (indexOfText(bytes.subarray(at, at + 4), '<!--', 0) === 0) {
         this.#until = '-->';
@@ -117,7 +117,7 @@ export class LinkRewriter {
     return done.filter((piece) => piece.length > 0);
   }
 
-  /** Returns the rest: a page may end anywhere. */
+  /** Returns the held-back bytes, since a page may end in the middle of a tag. */
   end(): Uint8Array {
     return this.#held;
   }
@@ -142,7 +142,9 @@ function isLetter(byte: number | undefined): boolean {
   return small >= 0x61 && small <= 0x7a;
 }
 
-/** The place behind the tag's `>`; -1: it has not arrived yet. Quotes count only where a value begins. */
+/**
+ * Returns the index after the tag's `>`, or -1 if it has not arrived yet. Quotes count only at the start of a value.
+ */
 function endOfTag(bytes: Uint8Array, start: number): number {
   let quote = 0;
   let isValue = false;
@@ -159,7 +161,7 @@ function endOfTag(bytes: Uint8Array, start: number): number {
   return -1;
 }
 
-/** `text` is in lower case; the page may have capitals. */
+/** Finds `text`, which must be in lower case, ignoring the case of the page. */
 function indexOfText(bytes: Uint8Array, text: string, from: number): number {
   const first = text.charCodeAt(0);
   for (let at = bytes.indexOf(first, from); at !== -1 && at + text.length <= bytes.length;) {
@@ -173,7 +175,7 @@ function indexOfText(bytes: Uint8Array, text: string, from: number): number {
 
 const lower = (byte: number): number => (byte >= 0x41 && byte <= 0x5a ? byte | 0x20 : byte);
 
-/** One character for each byte, so that any encoding is restored exactly. */
+/** Decodes one character per byte, so that any encoding can be restored exactly. */
 function textOf(bytes: Uint8Array): string {
   let text = '';
   for (const byte of bytes) text += String.fromCharCode(byte);

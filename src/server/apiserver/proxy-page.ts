@@ -6,7 +6,7 @@ import { LinkRewriter, type PageAddress } from './proxy-links.ts';
 export const PAGE_ENCODINGS = ['gzip', 'deflate'];
 const ZLIB_FIRST_BYTE = 0x78;
 
-/** Undefined when the answer is no page, or only a part of one. */
+/** Returns an HTML response with its links rewritten; undefined if the response is not a page, or only part of one. */
 export function pageOf(
   { status, headers, body }: Answer,
   { method, address }: { method: string; address: PageAddress },
@@ -14,7 +14,7 @@ export function pageOf(
   const encoding = (headerOf(headers, 'content-encoding') ?? '').trim().toLowerCase();
   const isPage = /^\s*text\/html\s*(?:;|$)/i.test(headerOf(headers, 'content-type') ?? '');
   const isReadable = encoding === '' || encoding === 'identity' || PAGE_ENCODINGS.includes(encoding);
-  // The page of a redirect does not change, as in Kubernetes.
+  // The body of a redirect is not rewritten, as in Kubernetes.
   const isWhole = method !== 'HEAD' && status !== 206 && headerOf(headers, 'location') === undefined;
   if (!isPage || !isReadable || !isWhole) return undefined;
   const wasPacked = PAGE_ENCODINGS.includes(encoding);

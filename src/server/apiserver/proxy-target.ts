@@ -23,7 +23,7 @@ export interface PodTarget {
   open: () => Promise<ByteStream>;
 }
 
-/** @throws ApiError 400. */
+/** Parses `[SCHEME:]NAME[:PORT]`. @throws ApiError 400. */
 export function splitSchemeNamePort(id: string, what: string): Named {
   const parts = id.split(':');
   const [scheme, name, port] =
@@ -45,7 +45,7 @@ interface Resolving {
   clock: Clock;
 }
 
-/** @throws ApiError 400, 404, 503. */
+/** Resolves the Pod that a Pod or Service proxy request goes to. @throws ApiError 400, 404, 503. */
 export async function podTargetOf(at: Resolving): Promise<PodTarget> {
   const id = at.route.name ?? '';
   const isService = at.kind.resource === 'services';

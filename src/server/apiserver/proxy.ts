@@ -1,7 +1,7 @@
 /**
- * `…/proxy`: passes a request on to a server in a Pod, behind a Service, or on a node's kubelet, over the streams between
- * nodes. The client's credentials are removed, and hop-by-hop headers in both directions. Redirects and links of the server to
- * itself lead through the proxy again.
+ * `…/proxy`: forwards a request to a server in a Pod, behind a Service, or in a node's kubelet, over the streams
+ * between nodes. The client's credentials are removed, as are hop-by-hop headers in both directions. The server's
+ * redirects and links to itself are rewritten to go through the proxy.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind, Verb } from '#src/api/kinds.ts';
@@ -23,10 +23,10 @@ import { type PodTarget, podTargetOf, splitSchemeNamePort, unavailable } from '.
 import type { ResourceRoute } from './request-path.ts';
 import { idleGuard } from './stream-socket.ts';
 
-/** The size of a body that is sent as a whole; streamed bodies have no limit. */
+/** The maximum size of a body that is sent in one piece; streamed bodies have no limit. */
 export const PROXY_BODY_BYTES_MAX = 16 * 1024 * 1024;
 const PROXY_BODY_TIMEOUT_MS = 60_000;
-/** The size of the answer to a refused upgrade. */
+/** The maximum size of the response to a rejected upgrade. */
 const REFUSAL_BYTES_MAX = 64 * 1024;
 const RAW_PENDING_BYTES_MAX = 1024 * 1024;
 
@@ -49,7 +49,7 @@ const HOP_BY_HOP = [
   'upgrade',
   'http2-settings',
 ];
-/** Headers for this server, which are not passed on. */
+/** Credential headers, which are meant for this server and are not forwarded. */
 const CREDENTIALS = ['authorization', 'proxy-authorization', 'proxy-authenticate'];
 
 interface ProxyContext {
@@ -61,7 +61,9 @@ interface ProxyContext {
   clock: Clock;
 }
 
-/** The same context with the path that webhooks have left. @throws ApiError. */
+/**
+ * Authorizes and admits the request. Returns the context with the path as admission webhooks left it. @throws ApiError.
+ */
 async function authorized<T extends ProxyContext>(at: T, method: string): Promise<{ at: T; warnings: string[] }> {
   const { kind, route, verbs } = at;
   const verb = VERBS[method];
@@ -76,7 +78,7 @@ async function authorized<T extends ProxyContext>(at: T, method: string): Promis
   return { at: path === (rest ?? '') ? at : { ...at, route: { ...route, rest: path } }, warnings };
 }
 
-/** @throws ApiError. */
+/** Proxies a plain HTTP request. @throws ApiError. */
 export async function proxyRequest(exchange: Exchange, asked: ProxyContext): Promise<void> {
   const { request } = exchange;
   const { at, warnings } = await authorized(asked, request.method);
@@ -99,7 +101,7 @@ export async function proxyRequest(exchange: Exchange, asked: ProxyContext): Pro
   await answerWith(exchange, { at, answer, target, stream });
 }
 
-/** Undefined for a method that has no body. */
+/** Returns the request body; undefined if the request has none. */
 function bodyOf(request: HttpRequest): AsyncIterable<Uint8Array> | undefined {
   const { method, headers, httpVersion } = request;
   const isAnnounced = (headers['content-length'] ?? '0') !== '0' || headers['transfer-encoding'] !== undefined;
@@ -158,7 +160,10 @@ async function ask(stream: ByteStream, at: Asked): Promise<Answer> {
   }
 }
 
-/** Browsers accept encodings that we cannot decompress, and links in such a page would lead nowhere. */
+/**
+ * Limits Accept-Encoding to the encodings that we can decompress, because the links in any other page could not be
+ * rewritten.
+ */
 function readable([name, value]: [string, string]): [string, string] {
   if (name !== 'accept-encoding') return [name, value];
   const kept = value
@@ -167,7 +172,7 @@ function readable([name, value]: [string, string]): [string, string] {
   return [name, kept.length === 0 ? 'identity' : kept.map((one) => one.trim()).join(', ')];
 }
 
-/** The part `/api/v1/namespaces/x/pods/y/proxy` of a URL below it. */
+/** Returns the proxy prefix of a URL, such as `/api/v1/namespaces/x/pods/y/proxy`. */
 function prefixOf(url: string, route: ResourceRoute): string {
   const path = url.split('?')[0] ?? '';
   return path.slice(0, path.length - route.rest.length);
@@ -178,14 +183,14 @@ function hostsOf({ headers }: HttpRequest, { host }: PodTarget): string[] {
   return [host, headers['host'] ?? ''].filter((name) => name !== '');
 }
 
-/** A redirect of the server to itself leads to the same path through this proxy. */
+/** Rewrites a redirect from the server to itself so that it goes through this proxy. */
 export function rewriteLocation(location: string, at: PageAddress & { base: string }): string {
   const [host = ''] = at.hosts;
   let resolved: URL;
   try {
     resolved = new URL(location, `http://${host}${at.base}`);
   } catch {
-    return location; // The text is not a URL: that is left to the client.
+    return location; // The text is not a URL, so it is left for the client to handle.
   }
   if (!at.hosts.some((own) => new URL(`http://${own}`).host === resolved.host)) return location;
   const { pathname, search, hash } = resolved;
@@ -228,7 +233,7 @@ async function answerWith(
     for await (const chunk of (page ?? answer).body) if (!(await writeAndYield(exchange, at.clock, chunk))) break;
     exchange.response.end();
   } catch (error) {
-    // The head has been sent: only a cut connection tells the client that the answer is incomplete.
+    // The head has already been sent, so only aborting the connection tells the client that the response is incomplete.
     exchange.response.abort(messageOf(error));
   }
   stream.cancel('the answer is whole');
@@ -244,7 +249,7 @@ async function kubeletOf(at: ProxyContext & { streams: Peers }): Promise<AskedKu
   return { node: name, path: at.route.rest === '' ? '/' : at.route.rest, ...at };
 }
 
-/** @throws ApiError before the handshake. Resolves when the connection has ended. */
+/** Proxies an upgrade, and resolves when the connection has closed. @throws ApiError before the handshake. */
 export async function proxyUpgrade(upgrade: HttpUpgrade, asked: ProxyContext & { streams: Peers }): Promise<void> {
   const { request } = upgrade;
   const { at } = await authorized(asked, request.method);
@@ -300,7 +305,10 @@ async function upTo(answer: Answer, bytesMax: number): Promise<Uint8Array> {
   return body.subarray(0, bytesMax);
 }
 
-/** Joins an upgraded connection with a stream, until both have ended. `answer`: what comes over the stream. */
+/**
+ * Relays between an upgraded connection and a stream until both have closed. `answer` supplies the bytes that arrive on
+ * the stream.
+ */
 export async function joinRaw(
   raw: RawStream,
   at: { stream: ByteStream; answer: Pick<Answer, 'body'>; clock: Clock },
@@ -318,9 +326,9 @@ export async function joinRaw(
       pendingBytes -= chunk.length;
       if (pendingBytes <= RAW_PENDING_BYTES_MAX / 2) raw.resume();
     });
-    last.catch(() => raw.resume()); // The other direction ends the connection.
+    last.catch(() => raw.resume()); // On a write error reading just resumes, because the other direction closes the connection.
   });
-  raw.onEnd(() => void last.then(() => stream.end()).catch(() => undefined)); // As above.
+  raw.onEnd(() => void last.then(() => stream.end()).catch(() => undefined)); // Errors are ignored here too, because the other direction closes the connection.
   raw.onClose(() => stream.cancel('the client went away'));
   try {
     for await (const chunk of answer.body) {
@@ -328,7 +336,7 @@ export async function joinRaw(
       if (!raw.write(chunk)) await raw.drained();
     }
   } catch {
-    // Only the end of the connection can report the failure.
+    // The failure can only be reported by closing the connection.
   }
   idle.stop();
   raw.end();

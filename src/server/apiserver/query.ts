@@ -1,11 +1,11 @@
-/** Converts query parameters to options of the verbs; a refusal names the parameter. */
+/** Converts query parameters to the options of the verbs. Errors name the invalid parameter. */
 import type { StatusCause } from '#src/api/api-error.ts';
 import type { FieldValidation } from '#src/api/decode.ts';
 import { invalid } from '#src/api/validation.ts';
 import type { DeleteOptions, ListOptions, WatchOptions, WriteOptions } from '#src/client/client.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 
-/** The rules of Kubernetes for this value. */
+/** Kubernetes' length limit for `fieldManager`. */
 const FIELD_MANAGER_CHARACTERS_MAX = 128;
 
 /** Kubernetes reads `?watch`, `?watch=1` and `?watch=true` as true, and only `0` and `false` as false. */
@@ -27,7 +27,7 @@ function integerOf(query: URLSearchParams, name: string): number | undefined {
 const DURATION_UNITS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
 /**
- * A duration in the form of Go: `30s`, `1m30s`, `500ms`. @throws ApiError 400 for any other text, and for durations of 0 or
+ * Parses a Go duration: `30s`, `1m30s`, `500ms`. @throws ApiError 400 for any other text, and for durations of 0 or
  * less.
  */
 export function durationMsOf(query: URLSearchParams, name: string): number | undefined {
@@ -54,7 +54,7 @@ export function listOptions(query: URLSearchParams, namespace: string | undefine
   const limit = integerOf(query, 'limit');
   return compact<ListOptions>({
     namespace,
-    // As in Kubernetes, a negative limit is none.
+    // As in Kubernetes, a negative limit means no limit.
     limit: limit !== undefined && limit < 0 ? undefined : limit,
     labelSelector: textOf(query, 'labelSelector'),
     fieldSelector: textOf(query, 'fieldSelector'),
@@ -78,7 +78,10 @@ export function watchOptions(query: URLSearchParams, namespace: string | undefin
   });
 }
 
-/** `kind` is the name of the options in a refusal: CreateOptions, UpdateOptions, PatchOptions, DeleteOptions. */
+/**
+ * Parses the options of a write. `kind` names them in errors: CreateOptions, UpdateOptions, PatchOptions or
+ * DeleteOptions.
+ */
 export function writeOptions(
   query: URLSearchParams,
   kind: string,
@@ -137,7 +140,7 @@ interface DeleteBody {
   preconditions?: { uid?: string; resourceVersion?: string };
 }
 
-/** The body has precedence over the query, as in Kubernetes. */
+/** Parses the options of a delete. The body takes precedence over the query, as in Kubernetes. */
 export function deleteOptions(query: URLSearchParams, body: DeleteBody | undefined): DeleteOptions {
   const dryRun = isDryRun([...(body?.dryRun ?? []), ...query.getAll('dryRun')], 'DeleteOptions');
   const orphan = body?.orphanDependents ?? booleanOf(query, 'orphanDependents');

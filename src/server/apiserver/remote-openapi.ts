@@ -1,6 +1,7 @@
 /**
- * OpenAPI v3 of groups of other API servers. Our index lists their documents, and requests for them are passed on, so that
- * `kubectl explain` and `apply` know those kinds. A server without documents, or without an answer, is left out.
+ * OpenAPI v3 for the groups of aggregated API servers. Our index lists their documents, and requests for them are
+ * proxied, so that `kubectl explain` and `apply` know those kinds. A server that has no documents or does not respond
+ * is left out.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';

@@ -16,7 +16,7 @@ export interface RequestInfo {
   version: string;
   resource: string;
   subresource: string;
-  /** '' for all namespaces, and for resources without one. */
+  /** The namespace; '' for all namespaces, and for cluster-scoped resources. */
   namespace: string;
   name: string;
   /** A watch, a followed log or another stream, which stays open as long as the client wants. */
@@ -52,7 +52,7 @@ export function requestInfoOf(request: Pick<HttpRequest, 'method' | 'url'>, targ
     version,
     resource,
     subresource,
-    // Authorization treats a Namespace as an object in itself.
+    // For authorization, a Namespace object is inside its own namespace.
     namespace: resource === 'namespaces' && namespace === '' ? name : namespace,
     name,
     longRunning: verb === 'watch' || followed || STREAMS.has(subresource),

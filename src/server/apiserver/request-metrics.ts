@@ -1,6 +1,6 @@
 /**
- * Metrics about requests, under the names of kube-apiserver (k8s.io/apiserver/pkg/endpoints/metrics, 1.36). Labels have only
- * known values: methods and resources that a client invents count as one.
+ * Request metrics, under the names that kube-apiserver uses (k8s.io/apiserver/pkg/endpoints/metrics, 1.36). Labels take
+ * only known values: all methods and resources that clients invent are counted together.
  */
 import { findKind, type Kind, KINDS } from '#src/api/kinds.ts';
 import type { Labels, Metrics, MetricSeries } from '#src/base/metrics.ts';
@@ -14,7 +14,7 @@ const LATENCY_SECONDS = [
 const PROMISED_SECONDS = LATENCY_SECONDS.filter((seconds) => seconds >= 0.05);
 const HOUR = 3600;
 const DAY = 24 * HOUR;
-/** The remaining life of a client's certificate: from an expired one to a year. */
+/** The histogram buckets for the remaining lifetime of a client's certificate, from expired to one year. */
 const LIFETIME_SECONDS = [
   ...[0, HOUR / 2, HOUR, 2 * HOUR, 6 * HOUR, 12 * HOUR],
   ...[DAY, 2 * DAY, 4 * DAY, 7 * DAY, 30 * DAY, 90 * DAY, 180 * DAY, 360 * DAY],
@@ -36,28 +36,28 @@ const VERBS: Record<string, string> = {
 };
 const MUTATING = new Set(['create', 'update', 'patch', 'delete', 'deletecollection', 'post', 'put']);
 
-/** The answer to too many requests, and to a request that took too long. */
+/** The statuses with which the server protects itself: too many requests, and a request that took too long. */
 const SELF_DEFENCE: ReadonlySet<number> = new Set([429, 504]);
 
 /** The measurement of one running request. */
 export interface Measured {
   /**
-   * The request has ended; called once. Status 0: the client left before an answer. `waitedMs` is the time spent on webhooks
-   * and in the queue.
+   * Records the end of the request; called once. Status 0 means that the client disconnected before a response.
+   * `waitedMs` is the time spent on webhooks and in the queue.
    */
   end(code: number, waitedMs: number): void;
 }
 
 export interface RequestMetrics {
   begin(info: RequestInfo, query: URLSearchParams): Measured;
-  /** A client has used a certificate that expires at this time. */
+  /** Records that a client used a certificate that expires at the given time. */
   certificate(expiresMs: number): void;
 }
 
 export function createRequestMetrics(setup: {
   metrics: Metrics;
   clock: Clock;
-  /** The number of stored objects of a resource, in the state of this node. */
+  /** Returns the number of stored objects of a resource, in this node's state. */
   countOf: (kind: (typeof KINDS)[number]) => number;
 }): RequestMetrics {
   const { metrics, clock } = setup;
@@ -142,17 +142,19 @@ export function createRequestMetrics(setup: {
   };
 }
 
-/** What is measured of requests with the same labels. */
+/** The metric series for all requests with the same labels. */
 interface RequestSeries {
   labels: Labels;
   long: MetricSeries;
-  /** Requests by the status of their answer. */
+  /** The request counters, keyed by response status. */
   codes: Map<number, MetricSeries>;
   duration: MetricSeries;
   promised: MetricSeries;
 }
 
-/** Finds the series of a request without making the text of its labels again. The names that clients invent are not kept. */
+/**
+ * A cache that finds a request's series without formatting its labels again. Names that clients invent are not cached.
+ */
 class KnownRequests {
   readonly #make: (labels: Labels) => RequestSeries;
   readonly #known = new Map<Kind, Map<string, RequestSeries>>();
@@ -174,7 +176,7 @@ class KnownRequests {
   }
 }
 
-/** This includes requests whose object has no name yet. */
+/** Returns the `scope` label. A create has the scope 'resource', although its object has no name yet. */
 function scopeOf({ name, verb, namespace }: RequestInfo): string {
   if (name !== '' || verb === 'create') return 'resource';
   return namespace !== '' ? 'namespace' : 'cluster';
@@ -190,7 +192,7 @@ function labelsOf(info: RequestInfo, query: URLSearchParams): Labels {
   return { ...base, group, version, resource, subresource, scope: scopeOf(info), component: 'apiserver' };
 }
 
-/** kube-apiserver shows paths outside of resources as the subresource; only existing paths are shown. */
+/** Returns the `subresource` label for a non-resource path, as kube-apiserver does. Only known paths are reported. */
 function knownPath(path: string): string {
   const first = path.split('/', 2)[1] ?? '';
   const known = ['api', 'apis', 'healthz', 'livez', 'readyz', 'metrics', 'openapi', 'version', 'logs'];
@@ -203,7 +205,7 @@ function watchedKind(info: RequestInfo): Labels | undefined {
   return kind === undefined ? undefined : { group: kind.group, version: kind.version, kind: kind.kind };
 }
 
-/** Counted at each request for the metrics, once for each storage. */
+/** Exports the object counts. They are computed on each scrape, once per storage. */
 function objectCounts(metrics: Metrics, countOf: (kind: (typeof KINDS)[number]) => number): void {
   const stored = metrics.gauge('apiserver_storage_objects', 'Objects stored, by resource', ['resource']);
   const counted = metrics.gauge('apiserver_resource_objects', 'Objects stored, by group and resource', [

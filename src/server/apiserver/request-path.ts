@@ -13,11 +13,11 @@ export interface ResourceRoute {
   name: string | undefined;
   subresource: string | undefined;
   /**
-   * The path behind the subresource. For `proxy` it begins with its slash and stays encoded, since it belongs to another
-   * server.
+   * The path after the subresource. For `proxy` it starts with its slash and stays percent-encoded, since it belongs to
+   * another server.
    */
   rest: string;
-  /** `/api/v1/watch/…`, the old form of ?watch=true. */
+  /** Whether the path is `/api/v1/watch/…`, the old form of ?watch=true. */
   legacyWatch: boolean;
 }
 
@@ -34,10 +34,12 @@ export interface Target {
   query: URLSearchParams;
 }
 
-/** Shared by all requests without a query: nobody changes the query of a request. */
+/** An empty query shared by all requests without one. No code modifies a request's query. */
 const NO_QUERY = new URLSearchParams();
 
-/** @throws ApiError 400 for broken percent-encoding, control characters and segments like `..`. */
+/**
+ * Parses a request URL. @throws ApiError 400 for invalid percent-encoding, control characters and segments like `..`.
+ */
 export function parseTarget(url: string): Target {
   if (url.length > URL_CHARACTERS_MAX)
     throw badRequest(`the URL has ${url.length} characters; at most ${URL_CHARACTERS_MAX}`);
@@ -47,7 +49,7 @@ export function parseTarget(url: string): Target {
   return { route: parsePath(path), query };
 }
 
-/** Nearly all names consist of these characters, which mean themselves. */
+/** Matches names that need no decoding, as nearly all do. */
 const PLAIN = /^[\w-]+(?:\.[\w-]+)*$/;
 
 function decodeSegment(segment: string): string {
@@ -86,7 +88,7 @@ function parsePath(path: string): Route {
   return resourceRoute(group, version, legacyWatch ? rest.slice(1) : rest, legacyWatch);
 }
 
-/** The index of `proxy`, where it is the subresource of a named object. */
+/** Returns the index of the segment `proxy`, if it is the subresource of a named object. */
 function proxyIndex(raw: string[]): number | undefined {
   const first = raw[0] === 'api' ? 2 : 3;
   const at = raw[first] === 'namespaces' && raw[first + 2] !== 'proxy' ? first + 4 : first + 2;

@@ -1,4 +1,4 @@
-/** Requests for resources: finds the verb for method and path, decodes the body, and encodes the answer. */
+/** Serves resource requests: finds the verb for the method and path, decodes the body, and encodes the response. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind, Subresource, Verb } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -43,10 +43,10 @@ import { sendWatch, type FrameCache } from './watch-answer.ts';
 export interface ResourceContext {
   clock: Clock;
   verbs: Verbs;
-  /** The server's own client, for facts that a stream needs and its caller may not read. */
+  /** The verbs with the server's own permissions, for data that a stream needs and its caller may not read. */
   own: Verbs;
   kinds: ServedKinds;
-  /** Absent in tests, and on nodes that reach no kubelets. */
+  /** Streams to the kubelets. Undefined in tests, and on nodes that cannot reach kubelets. */
   streams: Peers | undefined;
   frames: FrameCache;
 }
@@ -54,7 +54,7 @@ export interface ResourceContext {
 const ALL_PATCHES: readonly PatchType[] = ['json', 'merge', 'strategic', 'apply'];
 /** Custom resources have no merge keys, and so no strategic merge patch. */
 const CUSTOM_PATCHES: readonly PatchType[] = ['json', 'merge', 'apply'];
-/** Kubernetes closes watches after 30 to 60 minutes if the client names no time. */
+/** The default watch timeout. Kubernetes closes watches after 30 to 60 minutes if the client gives no timeout. */
 const WATCH_TIMEOUT_SECONDS_DEFAULT = 1800;
 
 interface Call extends ResourceContext {
@@ -63,7 +63,7 @@ interface Call extends ResourceContext {
   kind: Kind;
 }
 
-/** @throws ApiError for every refusal. */
+/** Serves a resource request. @throws ApiError for every rejection. */
 export async function handleResource(
   context: ResourceContext,
   exchange: Exchange,
@@ -74,7 +74,7 @@ export async function handleResource(
   for (const warning of kind.custom?.warnings ?? []) exchange.warn(warning);
   const deprecated = deprecationOf(kind);
   if (deprecated !== undefined) exchange.warn(deprecated);
-  // A path that begins with /watch only reads.
+  // A path that starts with /watch is read-only.
   if (route.legacyWatch && route.subresource !== undefined) throw notFoundPath();
   if (route.legacyWatch && exchange.request.method !== 'GET') throw notAllowed();
   const call: Call = { ...context, exchange, route, kind };
@@ -83,7 +83,10 @@ export async function handleResource(
   else await handleCollection(call);
 }
 
-/** Objects with a namespace need one in the path; only lists and watches exist for all namespaces. */
+/**
+ * Whether the path matches the kind's scope. A namespaced object needs a namespace in the path; only lists and watches
+ * work across all namespaces.
+ */
 function fitsScope(kind: Kind, route: ResourceRoute): boolean {
   if (!kind.namespaced) return route.namespace === undefined;
   return route.namespace !== undefined || route.name === undefined;
@@ -95,7 +98,7 @@ function notAllowed(): ApiError {
 
 async function handleCollection(call: Call): Promise<void> {
   const { exchange, kind, route, verbs } = call;
-  // The path for all namespaces only reads.
+  // The path for all namespaces is read-only.
   if (kind.namespaced && route.namespace === undefined && exchange.request.method !== 'GET')
     throw kind.custom === undefined ? notAllowed() : notFoundPath();
   switch (exchange.request.method) {
@@ -182,7 +185,7 @@ async function answerWatch(call: Call, name: string | undefined): Promise<void> 
   const presenter = presenterOf(call, ['table', 'metadata', 'metadataList']);
   const asked = watchOptions(exchange.query, route.namespace);
   const byName = name === undefined ? {} : { fieldSelector: `metadata.name=${name}` };
-  // In Kubernetes 0 does not mean "at once" either: clients send it to watch forever.
+  // As in Kubernetes, a timeout of 0 does not mean "immediately": clients send it to watch forever.
   const timeoutSeconds = asked.timeoutSeconds === 0 ? undefined : asked.timeoutSeconds;
   const options = { ...asked, ...byName, timeoutSeconds: timeoutSeconds ?? WATCH_TIMEOUT_SECONDS_DEFAULT };
   const watch = await verbs.watch(kind, options).catch(endingIn);
@@ -190,12 +193,12 @@ async function answerWatch(call: Call, name: string | undefined): Promise<void> 
   await sendWatch(exchange, presenter, whileFresh(watch, call), call.frames);
 }
 
-/** Refusals that depend on the requested revision, not on the caller or the resource. */
+/** The error reasons that depend on the requested revision, not on the caller or the resource. */
 const VERSION_REASONS = new Set(['Expired', 'Timeout']);
 
 /**
- * A revision that a watch cannot start from is reported as its first and last event, like the watch cache of kube-apiserver
- * does. kube-rs lists again after such an event, but repeats the request after an answer other than 200.
+ * Returns a watch whose only event is the error, for a revision that a watch cannot start from, as kube-apiserver's
+ * watch cache does. kube-rs relists after such an event, but just repeats the request after a response other than 200.
  */
 function endingIn(error: unknown): RawWatch {
   if (!(error instanceof ApiError) || !VERSION_REASONS.has(error.reason)) throw error;
@@ -220,7 +223,7 @@ async function answerCreate(call: Call): Promise<void> {
   if (!kind.verbs.includes('create')) throw notAllowed();
   if (kind.group === '' && kind.resource === 'bindings') return await answerBindings(call);
   const options = writeOptions(exchange.query, 'CreateOptions');
-  // An answer that is not stored has no table rows and no metadata.
+  // A kind that is not stored cannot be returned as table rows or as metadata only.
   const { object, warnings, bodyBytes } = await readObjectBody(exchange.request, kind, options.fieldValidation);
   const presenter = presenterOf(call, kind.verbs.includes('get') ? ['table', 'metadata'] : []);
   await betweenStages(call.clock, bodyBytes);
@@ -240,7 +243,7 @@ async function answerBindings(call: Call): Promise<void> {
   exchange.sendJson(201, successStatus(undefined, 201), { warnings: [...warnings, ...answer.warnings] });
 }
 
-/** Reads the Binding for the Pod of this name. @throws ApiError 400. */
+/** Builds the write that binds the named Pod from a Binding. @throws ApiError 400. */
 function bindingOf(object: KubeObject, { namespace, name }: Place): Write {
   const { target, metadata = {} } = object as KubeObject & Binding;
   const { kind: targetKind = '' } = (target ?? {}) as { kind?: string };
@@ -288,7 +291,10 @@ async function answerPatch(call: Call, place: Place): Promise<void> {
 
 const LINE_END = utf8('\n');
 
-/** The form of the answer is selected before the write: a refusal after it would hide that the object was written. */
+/**
+ * Sends the result of a write. The response's form was negotiated before the write, because a 406 afterwards would hide
+ * that the object was written.
+ */
 function sendWritten(
   presenter: Presenter,
   { exchange }: Call,
@@ -312,7 +318,10 @@ const SHOWN_WHEN_DELETED: ReadonlySet<string> = new Set([
   'services',
 ]);
 
-/** Kubernetes answers with the object if its storage says so, and while the object still exists; otherwise with a Status. */
+/**
+ * Sends the result of a delete. Like Kubernetes, it returns the object for certain kinds and while the object still
+ * exists, and otherwise a Status.
+ */
 function answerDelete(call: Call, presenter: Presenter, answer: WriteAnswer): void {
   const { exchange, kind } = call;
   const showsObject = kind.group === '' && SHOWN_WHEN_DELETED.has(kind.resource);
@@ -367,7 +376,7 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
   }
 }
 
-/** Subresources that are parts of the object, or a view of it (Scale). */
+/** Serves a subresource that is part of the object, or a view of it (Scale). */
 async function answerPart(call: Call, verb: Verb, place: Place): Promise<void> {
   const { exchange, kind, verbs } = call;
   if (verb === 'update') return await answerUpdate(call, place);
@@ -400,7 +409,7 @@ async function answerAction(call: Call, subresource: Subresource, place: Place):
   exchange.sendJson(201, successStatus(undefined, 201), { warnings });
 }
 
-/** The answer is the request itself, with the token in its status. */
+/** Serves a TokenRequest. The response is the request itself, with the token in its status. */
 async function answerToken(call: Call, subresource: Subresource, place: Place): Promise<void> {
   const { exchange, kind, verbs } = call;
   const options = writeOptions(exchange.query, 'CreateOptions');

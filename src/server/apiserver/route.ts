@@ -1,12 +1,12 @@
 /**
- * Tables of routes: what a port of a node answers in addition to the Kubernetes API. A route declares what its caller needs,
- * and the gate (gate.ts) checks that before the route sees the request.
+ * Route tables: the paths that a node's port serves in addition to the Kubernetes API. A route declares what its caller
+ * needs, and the gate (gate.ts) checks that before the route sees the request.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { HttpRequest, HttpResponse, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 
-/** A question for the authorizer, about a resource or about a path that is none. */
+/** A permission to check with the authorizer, for a resource or a non-resource path. */
 export type Permission =
   | {
       verb: string;
@@ -18,25 +18,34 @@ export type Permission =
   | { verb: string; path: string };
 
 export interface Asked {
-  /** POST for an upgrade: a WebSocket begins with GET, but what it carries changes things. */
+  /** The HTTP method. An upgrade counts as POST: a WebSocket starts with GET, but what it carries can change things. */
   method: string;
-  /** Without the query, and still percent-encoded. */
+  /** The path without the query, still percent-encoded. */
   path: string;
   query: URLSearchParams;
 }
 
-/** Any one of the permissions is enough. The audit log and the FlowSchemas see the request as the first. */
+/**
+ * Returns the permissions for a request, of which any one is enough. The audit log and the FlowSchemas classify the
+ * request by the first.
+ */
 export type Permissions = (asked: Asked) => [Permission, ...Permission[]];
 
 export type Need =
-  /** Everybody. The route gives out nothing of the cluster, or checks a secret of its own, such as that of a join token. */
+  /**
+   * Open to everybody. The route reveals nothing about the cluster, or checks a secret of its own, such as that of a
+   * join token.
+   */
   | 'open'
-  /** Every authenticated user. The route reads with the caller's own rights. */
+  /** Open to every authenticated user. The route reads with the caller's own permissions. */
   | 'signed-in'
-  /** A client certificate of the group system:masters. Tokens and impersonation do not count: these routes give out keys. */
+  /**
+   * Requires a client certificate of the group system:masters. Tokens and impersonation do not count, because these
+   * routes hand out keys.
+   */
   | 'administrator'
   | Permissions
-  /** The same, and no role can give it to anonymous callers. */
+  /** Requires the permissions and an authenticated user, so that no role can grant the route to anonymous callers. */
   | readonly ['signed-in', Permissions];
 
 export interface Call extends Asked {
@@ -45,35 +54,47 @@ export interface Call extends Asked {
   identity: Identity;
   /** The authenticated user, who differs from `identity` under impersonation. */
   sender: Identity;
-  /** Reads and writes with the rights of `identity`. */
+  /** An API client with the permissions of `identity`. */
   client: Client;
 }
 
-/** `body`: a string is sent as text, bytes as they are, everything else as JSON. */
+/** A route's response. A string `body` is sent as text, bytes as they are, and everything else as JSON. */
 export interface Reply {
   status: number;
   body: unknown;
 }
 
 export interface Route {
-  /** `*`: any. */
+  /** The HTTP method, or `*` for any. */
   method: string;
-  /** Matches exactly; with `*` at its end, every path that begins so. */
+  /** The exact path, or a prefix if it ends in `*`. */
   path: string;
   needs: Need;
-  /** The answer waits for the client or for other nodes. It gives its seat back before it begins, and bounds itself. */
+  /**
+   * Marks a long-running route, which waits for the client or for other nodes. It releases its seat before it starts,
+   * and must enforce its own limits.
+   */
   lasts?: true;
-  /** The request with the credentials that count, where they are not those of the API. @throws ApiError. */
+  /**
+   * Returns the request with the credentials to authenticate, for routes that do not use the API's usual ones. @throws
+   * ApiError.
+   */
   credentials?(request: HttpRequest): HttpRequest;
-  /** The answer to an error; absent or undefined: a Status, as in the Kubernetes API. */
+  /**
+   * Returns the response for an error. If this is absent or returns undefined, a Status is sent, as in the Kubernetes
+   * API.
+   */
   refusal?(error: unknown): Reply | undefined;
-  /** Returns the body of a 200, unless it has answered through `response`. */
+  /** Handles the request. Returns the body of a 200 response, unless it has already responded through `response`. */
   answer(call: Call): unknown;
-  /** Resolves when the connection is over. Absent: the route has no other protocol. */
+  /** Handles a protocol upgrade, and resolves when the connection has closed. Absent if the route supports none. */
   upgrade?(upgrade: HttpUpgrade, asked: Asked & { identity: Identity }): Promise<void>;
 }
 
-/** The most specific route wins, so the order of a table does not matter: the longest path, and then a method before `*`. */
+/**
+ * Finds the most specific route, so the order of a table does not matter: the longest path wins, and then an exact
+ * method over `*`.
+ */
 export function findRoute(routes: readonly Route[], { method, url }: Pick<HttpRequest, 'method' | 'url'>) {
   const [path = ''] = url.split('?', 1);
   let best: { route: Route; rank: number } | undefined;
@@ -87,7 +108,7 @@ export function findRoute(routes: readonly Route[], { method, url }: Pick<HttpRe
   return best?.route;
 }
 
-/** The permission for the path itself, which roles give by `nonResourceURLs`. */
+/** The permission for the request's own path, which roles grant through `nonResourceURLs`. */
 export const thePath: Permissions = ({ method, path }) => [{ verb: method.toLowerCase(), path }];
 
 export function encodeReply({ body }: Reply): { headers: Record<string, string>; bytes: Uint8Array } {

@@ -10,7 +10,10 @@ import type { SpdyStream } from '#src/base/spdy/spdy.ts';
 import { EXEC_MESSAGE_BYTES_MAX, type ExecRequest, statusFor } from './pod-exec.ts';
 import type { ServedSpdy } from './stream-socket.ts';
 
-/** The newest comes first. On SPDY v5 equals v4, since a stream can be closed without a message. */
+/**
+ * The supported protocols, newest first. Over SPDY, v5 is the same as v4, since a stream can be closed without a
+ * message.
+ */
 export const SPDY_EXEC_PROTOCOLS = [
   'v5.channel.k8s.io',
   'v4.channel.k8s.io',
@@ -19,7 +22,7 @@ export const SPDY_EXEC_PROTOCOLS = [
   'channel.k8s.io',
 ] as const;
 const WITHOUT_RESIZE = ['v2.channel.k8s.io', 'channel.k8s.io'];
-/** Time for the client to open all streams; streamCreationTimeout of Kubernetes. */
+/** How long the client has to open all streams; Kubernetes' streamCreationTimeout. */
 const STREAMS_WITHIN_MS = 30_000;
 /** Time after the last byte until a client that keeps the connection open is cut off. */
 const CLOSE_GRACE_MS = 5_000;
@@ -27,7 +30,7 @@ const RESIZE_BYTES_MAX = 4096;
 
 type StreamType = 'error' | 'stdin' | 'stdout' | 'stderr' | 'resize';
 
-/** Collects the streams that these options need. */
+/** Collects the SPDY streams that an exec request needs. */
 export class ExecStreams {
   readonly #wanted: Set<StreamType>;
   readonly #streams = new Map<StreamType, SpdyStream>();
@@ -38,10 +41,10 @@ export class ExecStreams {
     for (const type of ['stdin', 'stdout', 'stderr'] as const) if (request[type]) wanted.push(type);
     if (request.tty && !WITHOUT_RESIZE.includes(protocol)) wanted.push('resize');
     this.#wanted = new Set(wanted);
-    this.#complete.promise.catch(() => undefined); // The caller of the method that returns it handles the failure.
+    this.#complete.promise.catch(() => undefined); // The rejection is handled by the caller of `complete`.
   }
 
-  /** @throws Fault to refuse the stream. */
+  /** Accepts a new SPDY stream. @throws Fault to reject it. */
   add(stream: SpdyStream): void {
     const type = (stream.headers.get('streamtype') ?? '') as StreamType;
     if (!this.#wanted.has(type) || this.#streams.has(type))
@@ -50,7 +53,7 @@ export class ExecStreams {
     if (this.#streams.size === this.#wanted.size) this.#complete.resolve();
   }
 
-  /** @throws Fault EXEC_STREAM when the client does not open them in time. */
+  /** Waits until all streams are open. @throws Fault EXEC_STREAM if the client does not open them in time. */
   async complete(clock: Clock, closed: Promise<string>): Promise<void> {
     const late = new Fault('EXEC_STREAM', 'timed out waiting for client to create streams', 'never');
     const timer = clock.after(STREAMS_WITHIN_MS, () => this.#complete.reject(late));
@@ -83,11 +86,11 @@ export async function relaySpdyExec(
     await relayOutput(streams, stream, at.protocol);
   } catch (error) {
     stream.cancel(messageOf(error));
-    // A failure on the way is reported on the error stream, where the client looks for the outcome.
+    // A relay failure is reported on the error stream, where the client expects the outcome.
     await streams
       .get('error')
       ?.write(statusFor(at.protocol, failure(messageOf(error))))
-      .catch(() => undefined); // The client has gone, so that the failure cannot be reported.
+      .catch(() => undefined); // The client has disconnected, so the failure cannot be reported.
   }
   for (const type of ['stdout', 'stderr', 'error', 'stdin', 'resize'] as const) streams.get(type)?.end();
   const timer = clock.after(CLOSE_GRACE_MS, () => served.connection.close('all has been sent'));
@@ -116,11 +119,11 @@ async function relayStdin(stdin: SpdyStream | undefined, write: Write): Promise<
     for (let chunk = await stdin.read(); chunk !== undefined; chunk = await stdin.read()) await write(0, chunk);
     await write(255, new Uint8Array([0]));
   } catch {
-    // Either side has ended, which also ends the relay of the output.
+    // One side has closed, which also ends the relay of the output.
   }
 }
 
-/** One JSON text for each line, as the encoder of Go writes them. */
+/** Relays terminal sizes, which arrive as one JSON text per line, as Go's encoder writes them. */
 async function relayResizes(resize: SpdyStream | undefined, write: Write): Promise<void> {
   if (resize === undefined) return;
   const decoder = new TextDecoder();
@@ -134,7 +137,7 @@ async function relayResizes(resize: SpdyStream | undefined, write: Write): Promi
       for (const line of lines) if (line.trim() !== '') await write(4, new TextEncoder().encode(line));
     }
   } catch {
-    // A failed resize is ignored, as above.
+    // A failed resize is ignored, because the relay of the output ends when either side closes.
   }
 }
 

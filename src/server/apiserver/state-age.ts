@@ -1,7 +1,7 @@
 /**
- * Reads at resourceVersion=0 come from the local state, even without a quorum. If the last confirmation of that state is older
- * than a limit, the answer says so in a header and in a warning, which kubectl prints. A watch could not report this, and would
- * look as if nothing happened: so it ends, and its client may find another node.
+ * Reads at resourceVersion=0 are served from the local state, even without a quorum. If that state was last confirmed
+ * too long ago, the response says so in a header and in a warning, which kubectl prints. A watch cannot report this and
+ * would look as if nothing were happening, so it is closed, and its client can try another node.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -9,13 +9,19 @@ import type { Verbs } from '#src/server/registry/verbs.ts';
 import type { RawWatch } from '#src/server/registry/watch.ts';
 import { type Exchange, warningHeaders } from './exchange.ts';
 
-/** A healthy node hears from its leader many times a second, and an election takes less than a second. */
+/**
+ * The age above which the local state is reported as stale. A healthy node hears from its leader many times a second,
+ * and an election takes less than a second.
+ */
 export const STATE_AGE_MS_MAX = 5_000;
 
-/** Long enough for elections and short failures of the network, which then end no watch. */
+/**
+ * The state age at which watches are closed. It is long enough that elections and brief network failures close no
+ * watch.
+ */
 export const WATCH_AGE_MS_MAX = 30_000;
 
-/** Adds the header before the head of the answer is sent. */
+/** Adds the staleness header and warning if needed. Call this before the response head is sent. */
 export function markAge(exchange: Exchange, verbs: Verbs): void {
   if (exchange.query.get('resourceVersion') !== '0') return;
   const ageMs = verbs.stateAgeMs();
@@ -28,7 +34,9 @@ export function markAge(exchange: Exchange, verbs: Verbs): void {
   });
 }
 
-/** The watch, until its node is out of contact with the cluster; then `next` fails. @throws Fault REPLICA_NOT_READY. */
+/**
+ * Wraps a watch so that `next` fails once this node has lost contact with the cluster. @throws Fault REPLICA_NOT_READY.
+ */
 export function whileFresh(
   watch: RawWatch,
   { clock, verbs, exchange }: { clock: Clock; verbs: Verbs; exchange: Exchange },
@@ -44,7 +52,8 @@ export function whileFresh(
       watch.cancel();
     }
   };
-  // A client that accepts any state gets the present one at once, and a node that has just started will soon be in contact.
+  // The first check is lenient: a client that accepts any state gets the current one at once, and a node that has just
+  // started will soon be in contact.
   look(exchange.query.get('resourceVersion') === '0' ? 0 : (verbs.stateAgeMs() ?? 0));
   return {
     requestBookmark: () => watch.requestBookmark(),

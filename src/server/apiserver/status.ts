@@ -1,4 +1,4 @@
-/** Answers with a Status: every refusal and fault leaves the server through this file. */
+/** Builds Status responses. Every error that the server returns passes through this file. */
 import { ApiError, type StatusDetails } from '#src/api/api-error.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 
@@ -29,12 +29,12 @@ export function statusOf(error: ApiError): Status {
   };
 }
 
-/** Empty fields are left out, as in Kubernetes. */
+/** Removes empty fields, as Kubernetes does. */
 function named(details: StatusDetails): StatusDetails {
   return Object.fromEntries(Object.entries(details).filter(([, value]) => value !== ''));
 }
 
-/** The answer to a delete that removed the object at once. */
+/** Returns the Status for a delete that removed the object immediately. */
 export function successStatus(details: StatusDetails | undefined, code: number): Status {
   return {
     kind: 'Status',
@@ -51,8 +51,8 @@ export function notFoundPath(): ApiError {
 }
 
 /**
- * Turns any thrown value into a refusal. An error that is not a Fault is a bug, and its message is not shown.
- * `outage` is the human-readable reason why there is no leader.
+ * Converts any thrown value to an ApiError. An error that is not a Fault is a bug, and its message is not shown.
+ * `outage` returns the human-readable reason why there is no leader.
  */
 export function apiErrorOf(error: unknown, outage?: () => string | undefined): ApiError {
   if (error instanceof ApiError) return error;

@@ -7,7 +7,7 @@ export function isWebSocket(headers: HttpHeaders): boolean {
   return (headers['upgrade'] ?? '').toLowerCase() === 'websocket';
 }
 
-/** @throws ApiError 400 for any other upgrade. */
+/** Returns whether an upgrade is to WebSocket or SPDY. @throws ApiError 400 for any other upgrade. */
 export function upgradeKind(headers: HttpHeaders): 'websocket' | 'spdy' {
   if (isWebSocket(headers)) return 'websocket';
   const asked = (headers['upgrade'] ?? '').toLowerCase();
@@ -45,7 +45,7 @@ export function negotiateWebSocket(headers: HttpHeaders, ours: readonly string[]
   );
 }
 
-/** The names in a header with a list. */
+/** Splits a comma-separated header. */
 export function listOf(header: string | undefined): string[] {
   return (header ?? '')
     .split(',')

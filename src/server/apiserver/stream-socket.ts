@@ -6,7 +6,7 @@ import { createSpdyConnection, type SpdyConnection, type SpdyStream, type SpdyTr
 
 /** A connection without traffic is ended after this time; streamingConnectionIdleTimeout of Kubernetes. */
 export const STREAM_IDLE_MS = 4 * 60 * 60 * 1000;
-/** Unread bytes of a client at which sending pauses, and the interval of the next check. */
+/** The number of bytes unread by a client at which sending pauses, and the interval at which this is checked again. */
 export const CLIENT_BUFFERED_BYTES_MAX = 1024 * 1024;
 const CLIENT_POLL_MS = 10;
 
@@ -22,7 +22,7 @@ export function idleGuard(clock: Clock, onIdle: () => void): { touch: () => void
   return { touch: () => void (lastMs = clock.monotonicMs()), stop: () => timer.cancel() };
 }
 
-/** Resolves when a slow client has read enough, or has gone. */
+/** Resolves when a slow client has read enough, or has disconnected. */
 export async function clientDrained(clock: Clock, socket: HttpWebSocket, isGone: () => boolean): Promise<void> {
   while (socket.bufferedBytes() > CLIENT_BUFFERED_BYTES_MAX && !isGone()) {
     await pause(clock, CLIENT_POLL_MS);
@@ -40,7 +40,7 @@ export interface ServedSpdy {
   closed: Promise<string>;
 }
 
-/** Answers `Upgrade: SPDY/3.1`; `protocol` is the protocol inside the streams. */
+/** Accepts `Upgrade: SPDY/3.1`. `protocol` is the protocol inside the streams. */
 export function acceptSpdy(upgrade: HttpUpgrade, protocol: string, accepting: Accepting): ServedSpdy {
   const raw = upgrade.acceptRaw({
     Connection: 'Upgrade',

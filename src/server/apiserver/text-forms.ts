@@ -1,4 +1,4 @@
-/** Answers as indented JSON or as YAML, for clients that ask for a human-readable form. */
+/** Formats responses as indented JSON or as YAML, for clients that ask for a human-readable form. */
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
@@ -6,12 +6,15 @@ import { utf8 } from '#src/server/registry/bytes.ts';
 import { prefersProtobuf, prefersYaml, PROTOBUF_TYPE } from './negotiate.ts';
 import { booleanOf } from './query.ts';
 
-/** Formatting decodes and encodes the answer again, which holds the event loop: larger answers stay as they are. */
+/**
+ * The maximum size of a response that is reformatted. Formatting decodes and re-encodes it, which blocks the event
+ * loop.
+ */
 const REFORMED_BYTES_MAX = 512 * 1024;
 /** Clients whose output is read by humans, as in Kubernetes. */
 const INTERACTIVE_AGENTS = ['curl', 'Wget', 'Mozilla/5.0'];
 
-/** Sends JSON in the requested form: indented (`?pretty=true`, browsers, curl), as YAML or as protobuf. */
+/** Converts a JSON response to the requested form: indented (`?pretty=true`, browsers, curl), YAML or protobuf. */
 export function inAskedForm(
   asked: { request: HttpRequest; query: URLSearchParams },
   contentType: string,
@@ -33,18 +36,18 @@ export function inAskedForm(
   return { contentType, body: utf8(`${JSON.stringify(value, undefined, 2)}\n`) };
 }
 
-/** Words with single spaces between them; a colon only before a further character of the word. */
+/** Matches strings that need no quotes: words separated by single spaces, with colons only inside a word. */
 const PLAIN = /^[A-Za-z_/](?:[\w./-]|:(?=[\w/]))*(?: [\w./(),-](?:[\w./(),-]|:(?=[\w/]))*)*$/;
-/** Texts that YAML 1.1 or 1.2 reads as another type than a string, or that some readers take for a number. */
+/** Matches strings that YAML 1.1 or 1.2 reads as another type, or that some parsers take for a number. */
 const TAKEN = /^(?:true|false|null|yes|no|on|off|y|n|e\d+)$/i;
-/** Some readers would fold longer plain texts, and they cost more to check. */
+/** The maximum length of an unquoted string. Some parsers would fold longer ones, and they cost more to check. */
 const PLAIN_CHARACTERS_MAX = 512;
 /** Lines that a literal block preserves. */
 const LITERAL = /^[\x21-\x7e][\x20-\x7e]*(?:\n+ *[\x21-\x7e][\x20-\x7e]*)*\n*$/;
 
 /**
- * Writes JSON values as YAML in one pass: in block style, with plain words where no reader could misunderstand them, and with
- * all other strings in JSON quotes. A general library is much slower and would hold the event loop.
+ * Writes JSON values as YAML in one pass: in block style, with unquoted strings where no parser could misread them, and
+ * all other strings in JSON quotes. A general-purpose library is much slower and would block the event loop.
  */
 export function yamlText(value: unknown): string {
   const out: string[] = [];
@@ -58,7 +61,7 @@ function isFilled(value: unknown): value is Record<string, unknown> | unknown[] 
   return Array.isArray(value) ? value.length > 0 : Object.keys(value).length > 0;
 }
 
-/** `isInline`: the output is already positioned where the first entry begins. */
+/** Writes a mapping or a list. `isInline` means that the output is already positioned where the first entry starts. */
 function block(value: Record<string, unknown> | unknown[], indent: string, out: string[], isInline: boolean): void {
   let isFirst = isInline;
   const begin = (): void => {
@@ -96,7 +99,7 @@ function quoted(text: string): string {
   return isPlain ? text : JSON.stringify(text);
 }
 
-/** A text that a block would not preserve is quoted. */
+/** Writes a multi-line string as a literal block, or quoted if a block would not preserve it. */
 function literal(text: string, indent: string): string {
   if (/[ \t]\n|[ \t]$/.test(text) || !LITERAL.test(text)) return JSON.stringify(text);
   const body = text.replace(/\n+$/, '');

@@ -14,14 +14,15 @@ import { notFoundPath } from './status.ts';
 
 interface UpgradeContext {
   verbs: Verbs;
-  /** The client with the server's own rights: a user who may exec need not be allowed to read the Pod. */
+  /** The verbs with the server's own permissions, because a user who may exec need not be allowed to read the Pod. */
   own: Verbs;
   clock: Clock;
   streams: Peers | undefined;
 }
 
 /**
- * Resolves when the connection is over. All refusals come before the handshake, since a client can read a Status only until then.
+ * Serves an upgrade, and resolves when the connection has closed. All errors are thrown before the handshake, since a
+ * client can only read a Status until then.
  * @throws ApiError.
  */
 export async function serveUpgradeOf(upgrade: HttpUpgrade, target: Target, context: UpgradeContext): Promise<void> {

@@ -1,6 +1,6 @@
 /**
- * Answers a WATCH with one JSON frame for each event, from stored bytes where the form allows it. All watches with the same
- * form share a frame. A client that reads too slowly is cut off, and can resume the watch.
+ * Serves a WATCH with one JSON frame per event, built from the stored bytes where the form allows it. All watches with
+ * the same form share a frame. A client that reads too slowly is cut off, and can resume the watch.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -15,9 +15,9 @@ import { PARTIAL_END, partialOf, partialStart, tableFor, type Presenter } from '
 import { eventFrame, PROTOBUF_WATCH_TYPE, wantsProtobuf } from './protobuf-answer.ts';
 import { apiErrorOf, statusOf } from './status.ts';
 
-/** Bytes that the client has not read yet; beyond it the watch is cut. */
+/** The maximum number of bytes that the client has not read yet; beyond it the watch is closed. */
 export const WATCH_BUFFERED_BYTES_MAX = 16 * 1024 * 1024;
-/** Bytes of frames that are kept for other watches of the same event. */
+/** The size of the cache of frames that other watches of the same event can reuse. */
 const FRAMES_BYTES_MAX = 16 * MIB;
 
 const FRAME_END = utf8('}\n');
@@ -29,7 +29,10 @@ const FRAME_START = {
 
 type FrameType = keyof typeof FRAME_START;
 
-/** The properties that two watches must share to use the same frame: the kind, the form, and for tables their content. */
+/**
+ * A cached frame, with the properties that another watch must share to reuse it: the kind, the form, and for tables
+ * their content.
+ */
 interface Made {
   kind: Kind;
   type: FrameType;
@@ -38,13 +41,13 @@ interface Made {
 }
 
 /**
- * The most recent frames by the stored version that they show, so that an event is encoded once for all watches of a form. Each
- * version has one event of a type: ADDED or MODIFIED with the version itself, and DELETED with its tombstone or, for an object
- * that left the selection, with its old state.
+ * A cache of recent frames, keyed by the stored version that they show, so that an event is encoded once for all
+ * watches of a form. Each version has one event of a type: ADDED or MODIFIED with the version itself, and DELETED with
+ * its tombstone or, for an object that left the selection, with its old state.
  */
 export class FrameCache {
   readonly #frames = new BoundedCache<RawObject['value'], Made[]>({ bytesMax: FRAMES_BYTES_MAX });
-  /** The number of frames made so far. */
+  /** The number of frames encoded so far. */
   encodes = 0;
 
   frameOf(shown: { kind: Kind; type: FrameType; form: string; object: RawObject }, make: () => Uint8Array): Uint8Array {
@@ -112,7 +115,7 @@ async function pump(exchange: Exchange, clock: Clock, watch: RawWatch, encode: E
   }
 }
 
-/** False when the client has gone or was cut off. */
+/** Writes a chunk of frames. Returns false if the client has disconnected or was cut off. */
 async function writeFrames(exchange: Exchange, clock: Clock, chunk: Uint8Array): Promise<boolean> {
   const { response } = exchange;
   if (response.closed) return false;
@@ -128,7 +131,7 @@ async function writeFrames(exchange: Exchange, clock: Clock, chunk: Uint8Array):
   try {
     await response.drained();
   } catch {
-    // The client has gone, which `closed` reports.
+    // The client has disconnected, which `closed` reports.
   }
   stalled.cancel();
   return !response.closed;
@@ -143,7 +146,7 @@ function encoderOf(presenter: Presenter, frames: FrameCache): (event: RawWatchEv
     if (presentation.form === 'table') {
       const withColumns = isFirst;
       isFirst = false;
-      // Ages are in whole seconds: all table rows of one second are the same.
+      // Ages are in whole seconds, so table rows can be shared within one second.
       const second = Math.floor(clock.wallMs() / 1000);
       const form = `table ${presentation.version} ${presenter.includeObject} ${withColumns} ${second}`;
       return frames.frameOf({ kind, type, form, object }, () =>

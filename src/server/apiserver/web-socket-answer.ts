@@ -1,6 +1,6 @@
 /**
- * Watches and logs over a WebSocket, as web pages and fabric8 (Java) open them. The request is answered like any other, but its
- * body is sent as messages: one for each event, or the bytes of a log.
+ * Watches and logs over a WebSocket, as web pages and fabric8 (Java) open them. The request is handled like any other,
+ * but its response body is sent as messages: one per event, or the bytes of a log.
  * Source: k8s.io/apiserver/pkg/endpoints/handlers/watch.go and k8s.io/apimachinery/pkg/util/httpstream/wsstream, 1.36.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -21,7 +21,10 @@ interface Message {
 
 type ToMessages = (chunk: Uint8Array) => Message[];
 
-/** Selects the protocol and the way in which the body is split. @throws ApiError 400 for a protocol that logs do not have. */
+/**
+ * Selects the subprotocol, and how the body is split into messages. @throws ApiError 400 for a protocol that logs do
+ * not support.
+ */
 export function messagesFor(what: 'watch' | 'log', { request }: HttpUpgrade): { protocol?: string; cut?: ToMessages } {
   if (what === 'watch') {
     // Every offered protocol is accepted, since the messages are the same.
@@ -36,7 +39,9 @@ export function messagesFor(what: 'watch' | 'log', { request }: HttpUpgrade): { 
   return protocol === undefined ? { cut } : { protocol, cut };
 }
 
-/** A refusal is sent without the handshake, so that clients can read it. */
+/**
+ * Adapts a WebSocket upgrade to an HTTP response. An error is sent without the handshake, so that clients can read it.
+ */
 export function webSocketResponse(
   upgrade: HttpUpgrade,
   { clock, protocol, cut }: { clock: Clock; protocol?: string; cut?: ToMessages },
@@ -65,7 +70,7 @@ export function webSocketResponse(
       else {
         const toMessages = cut ?? cutterOf(String(headers['content-type']));
         state = { type: 'open', line: new Line(upgrade.acceptWebSocket(protocol), toMessages, over) };
-        // Tells simple clients that the answer has begun, as Kubernetes does for logs.
+        // An empty message tells simple clients that the response has started, as Kubernetes does for logs.
         if (cut !== undefined) state.line.send(new Uint8Array());
       }
     },
@@ -101,7 +106,7 @@ interface Refusal {
   body: Uint8Array[];
 }
 
-/** The WebSocket counts its own unread bytes. */
+/** Flattens the headers of an error response. Content-Length is dropped, because the WebSocket layer sets it itself. */
 function plain(headers: Record<string, string | string[]>): HttpHeaders {
   const { 'content-length': _counted, ...kept } = headers;
   return Object.fromEntries(Object.entries(kept).map(([name, value]) => [name, [value].flat().join(', ')]));
@@ -111,7 +116,7 @@ function cutterOf(contentType: string): ToMessages {
   return contentType === PROTOBUF_WATCH_TYPE ? framesOf : linesOf;
 }
 
-/** A JSON event ends with a line break, and contains no other. */
+/** Splits JSON events into messages. Each event ends with a line break, and contains no other. */
 function linesOf(chunk: Uint8Array): Message[] {
   const messages: Message[] = [];
   for (let from = 0; from < chunk.length;) {
@@ -123,7 +128,10 @@ function linesOf(chunk: Uint8Array): Message[] {
   return messages;
 }
 
-/** In a stream an event in protobuf begins with its length in four bytes, which a message does not need. */
+/**
+ * Splits protobuf events into messages. In a stream each event starts with a four-byte length, which a message does not
+ * need.
+ */
 function framesOf(chunk: Uint8Array): Message[] {
   const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.byteLength);
   const messages: Message[] = [];

@@ -6,7 +6,7 @@ import { decodeText, EncodingError } from '#src/base/text.ts';
 
 export { YamlProblem };
 
-/** The only document that has content. @throws YamlProblem. */
+/** Parses the body, which may have at most one non-empty document. @throws `YamlProblem`. */
 export function readYaml(bytes: Uint8Array): ParsedJson {
   const text = decodeYamlText(bytes);
   let documents: Document.Parsed[];
@@ -30,7 +30,9 @@ export function readYaml(bytes: Uint8Array): ParsedJson {
 
 const TOO_DEEP = 'yaml: the text is nested too deeply';
 
-/** The message begins with the line, as in Go's library, and shows no details of the parser. */
+/**
+ * Rewrites a parser error so that it starts with the line number, as in Go's library, and shows no parser internals.
+ */
 function inWords(message: string): string {
   if (/call stack/i.test(message)) return TOO_DEEP;
   const [first = ''] = message.split('\n');
@@ -38,7 +40,7 @@ function inWords(message: string): string {
   return line === undefined ? `yaml: ${what}` : `yaml: line ${line}: ${what}`;
 }
 
-/** @throws YamlProblem for encodings other than UTF-8 and UTF-16. */
+/** Decodes the body as text. @throws `YamlProblem` for encodings other than UTF-8 and UTF-16. */
 export function decodeYamlText(bytes: Uint8Array): string {
   try {
     return decodeText(bytes);

@@ -1,4 +1,6 @@
-/** The questions that authorizers are asked, their answers, and the interfaces of RBAC and of the webhook. */
+/**
+ * The types of authorization queries and their results, and the interfaces of RBAC and of the authorization webhook.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import type { PolicyRule, Subject } from '#src/api/objects/access.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -8,13 +10,13 @@ import type { PathQuestion } from './path-rules.ts';
 
 export interface Attributes extends NodeQuestion {
   identity: Identity;
-  /** Roles and bindings; without them only the fixed identities have permissions. */
+  /** The roles and bindings. Without them only the built-in identities have permissions. */
   rbac?: Rbac | undefined;
 }
 
 export type AccessQuestion = Omit<Attributes, 'rbac'> | PathQuestion;
 
-/** A refusal that a webhook may turn round. */
+/** A denial that the authorization webhook may still overturn. */
 export class NotPermitted extends ApiError {
   readonly question: AccessQuestion;
 
@@ -30,9 +32,9 @@ export interface Verdict {
 }
 
 export interface AccessWebhook {
-  /** The remembered permission; undefined: refused, or not asked yet. */
+  /** Returns the webhook's cached grant; undefined if it denied the request or has not been asked yet. */
   grantOf(question: AccessQuestion): Grant | undefined;
-  /** Never rejects: a webhook that does not answer allows nothing. */
+  /** Queries the webhook. Never rejects: a webhook that does not respond allows nothing. */
   ask(question: AccessQuestion): Promise<Verdict>;
 }
 
@@ -51,24 +53,32 @@ export interface RoleRefLike {
 }
 
 export interface Rbac {
-  /** The first rule of a role that allows it; undefined: none does. */
+  /** Returns the first role rule that allows the request; undefined if none does. */
   grantOf(question: Question): RoleGrant | undefined;
   pathGrantOf(question: PathQuestion): RoleGrant | undefined;
-  /** For the Node authorizer; absent: no object is related to any node. */
+  /** Tells the Node authorizer whether an object is related to a node. If absent, no object is. */
   isRelated?: IsRelated;
   /** Authorizes what nothing else allows; absent if there is no webhook. */
   webhook?: AccessWebhook | undefined;
   /** Returns true if the roles that every cluster starts with exist. */
   isSeeded(): boolean;
-  /** All rules of the identity in the namespace, cluster-wide ones included; without a namespace only the cluster-wide ones. */
+  /**
+   * Returns all rules of the identity in the namespace, including cluster-wide ones. Without a namespace, it returns
+   * only the cluster-wide ones.
+   */
   rulesOf(identity: Identity, namespace: string | undefined): PolicyRule[];
-  /** The rules of a role, with those of the roles that it aggregates; undefined: the role does not exist. */
+  /**
+   * Returns the rules of a role, including those of the roles that it aggregates; undefined if the role does not exist.
+   */
   rulesOfRole(ref: RoleRefLike, namespace: string | undefined): PolicyRule[] | undefined;
 }
 
 export interface RoleGrant {
   by: 'role';
-  binding: { name: string; /** Absent: a ClusterRoleBinding. */ namespace?: string | undefined };
+  binding: {
+    name: string;
+    /** The binding's namespace; absent for a ClusterRoleBinding. */ namespace?: string | undefined;
+  };
   role: { kind: string; name: string };
   subject: Subject;
   /** The position of the rule in the role, from 1. */
@@ -78,7 +88,7 @@ export interface RoleGrant {
 
 export type Grant =
   | { by: 'unlimited' | 'review' | 'path' | 'first' }
-  /** The position of a fixed rule, from 1. */
+  /** Allowed by a built-in rule. `rule` is its position, starting at 1. */
   | { by: 'node' | 'component'; rule: number }
   | { by: 'webhook'; reason: string }
   | RoleGrant;

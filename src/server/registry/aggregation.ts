@@ -1,6 +1,6 @@
 /**
- * Requests for API groups of another API server (an APIService with a Service). They are passed on over TLS with the caller's
- * identity in headers, which that server believes because of our front-proxy certificate.
+ * Requests for the API groups of an aggregated API server (an APIService with a Service). They are proxied over TLS
+ * with the caller's identity in headers, which that server trusts because of our front-proxy certificate.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { HttpAnswer, HttpFetchOptions, HttpHeaders } from '#src/base/ports/http.ts';
@@ -21,13 +21,13 @@ export interface ProxiedRequest {
   /** The path with its query. */
   url: string;
   headers: HttpHeaders;
-  /** Absent: the request has no body. */
+  /** The request body, if there is one. */
   body?: AsyncIterable<Uint8Array>;
-  /** The size of the body in bytes; absent if it comes in chunks. */
+  /** The size of the body in bytes; absent if it is chunked. */
   length?: number;
-  /** Time until the head of the answer arrives. */
+  /** How long to wait for the response head. */
   timeoutMs?: number;
-  /** The `Upgrade` header: the protocol that the client wants to speak instead of HTTP. */
+  /** The `Upgrade` header: the protocol that the client wants to switch to. */
   upgrade?: string;
   identity: Identity;
 }
@@ -40,41 +40,48 @@ export interface RemoteCall {
 }
 
 export interface Aggregation {
-  /** Finds the APIService of a group and version that another server has. */
+  /** Finds the APIService for a group and version that an aggregated server serves. */
   find(group: string, version: string): ApiService | undefined;
-  /** Shared objects: never change one. */
+  /** Returns all remote APIServices. The objects are shared and must not be modified. */
   all(): readonly ApiService[];
-  /** Passes a request on; both bodies are streamed. @throws ApiError 503 when the server is not Available or cannot be reached. */
+  /**
+   * Proxies a request, streaming both bodies. @throws ApiError 503 if the server is not Available or cannot be reached.
+   */
   send(service: ApiService, request: ProxiedRequest): Promise<HttpAnswer>;
   /**
-   * Asks with the identity of this server, which every extension server trusts. The body is undefined if it is no JSON. @throws
-   * ApiError 503.
+   * Sends a request with this server's own identity, which every extension server trusts. The body is undefined if it
+   * is not JSON. @throws ApiError 503.
    */
   ask(service: ApiService, call: RemoteCall): Promise<{ status: number; body: unknown }>;
-  /** Fetches a document, with the same identity, also while the server is not Available. @throws Error with the reason. */
+  /**
+   * Fetches a document with this server's own identity, even while the server is not Available. @throws Error with the
+   * reason.
+   */
   fetch(service: ApiService, url: string): Promise<Uint8Array>;
   /** Fetches the discovery document of the group and version. */
   discover(service: ApiService): Promise<unknown>;
-  /** The problem with its discovery in the words of Kubernetes; undefined when one attempt has succeeded. */
+  /**
+   * Checks the server's discovery. Returns the problem in Kubernetes' wording, or undefined if any attempt succeeded.
+   */
   check(service: ApiService): Promise<string | undefined>;
 }
 
-/** Time for the head of an answer; the client and the server decide how long the rest may take. */
+/** The timeout for a response head. The client and the server decide how long the rest may take. */
 export const AGGREGATED_TIMEOUT_MS = 60_000;
-/** Time for a discovery document, for which other requests wait. */
+/** The timeout for a discovery document, which other requests are waiting for. */
 export const DISCOVERY_TIMEOUT_MS = 5_000;
-/** Time for a call that changes something. */
+/** The timeout for a call that changes something. */
 const CALL_TIMEOUT_MS = 30_000;
 
 const CHECK_ATTEMPTS = 5;
 const SELF: Identity = { user: 'system:kube-aggregator', groups: ['system:masters', 'system:authenticated'] };
 
-/** Headers of a single connection, and names that only this server may set. */
+/** Headers that are not forwarded: hop-by-hop headers, and those that only this server may set. */
 const KEPT_BACK =
   /^(?:connection|upgrade|host|content-length|transfer-encoding|te|trailer|keep-alive|proxy-.*|authorization|impersonate-.*|x-remote-.*|:.*)$/;
 
 export function createAggregation(core: RegistryCore): Aggregation {
-  /** @throws ApiError 503 when the server cannot be reached. */
+  /** Sends a request to the aggregated server. @throws ApiError 503 if it cannot be reached. */
   async function reach(service: ApiService, request: ProxiedRequest): Promise<HttpAnswer> {
     const { namespace = '', name = '', port = 443 } = service.spec?.service ?? {};
     const { http } = core;
@@ -98,7 +105,10 @@ export function createAggregation(core: RegistryCore): Aggregation {
     }
   }
 
-  /** Returns the whole answer; `judge` may refuse it by its head, before the body is read. */
+  /**
+   * Sends a request as this server and returns the complete response. `judge` may reject it by its status, before the
+   * body is read.
+   */
   async function askAsSelf(
     service: ApiService,
     { method, url, body, timeoutMs }: RemoteCall & { timeoutMs: number },
@@ -113,7 +123,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
       headers: { accept: 'application/json', ...(sent === undefined ? {} : { 'content-type': 'application/json' }) },
       ...(sent === undefined ? {} : { body: inOnePart(sent), length: sent.length }),
     });
-    // The deadline also covers a server that begins its answer and does not end it.
+    // The deadline also covers a server that starts its response and never finishes it.
     const timer = core.clock.after(timeoutMs, () => answer.cancel());
     try {
       judge?.(answer.status);
@@ -147,7 +157,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
       return bytes;
     },
     async check(service) {
-      // Each attempt may reach another endpoint; one answer is enough.
+      // Each attempt may reach a different endpoint; one success is enough.
       const attempts = Array.from({ length: CHECK_ATTEMPTS }, async () => await aggregation.discover(service));
       const outcomes = await Promise.allSettled(attempts);
       if (outcomes.some(({ status }) => status === 'fulfilled')) return undefined;
@@ -189,7 +199,7 @@ async function whole(answer: HttpAnswer): Promise<Uint8Array> {
   return bytes;
 }
 
-/** The address shown to users: that of the server's Service. */
+/** Returns the URL shown to users, which is that of the server's Service. */
 function shownUrl(core: RegistryCore, { spec }: ApiService): string {
   const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
   const kind = findKind({ group: '', version: 'v1', resource: 'services' });
@@ -207,8 +217,8 @@ function trustOf({ spec }: ApiService): { authorityPem?: string; systemAuthoriti
 }
 
 /**
- * A server that is still starting would refuse valid tokens, and clients take its 401 or 403 as final: until its check
- * has passed, they are told to retry. @throws ApiError 503.
+ * Requires the APIService to be Available. A server that is still starting would reject valid tokens, and clients treat
+ * its 401 or 403 as final, so until its check has passed they are told to retry. @throws ApiError 503.
  */
 function requireAvailable({ metadata, status }: ApiService): void {
   const condition = findCondition(status?.conditions, 'Available');
@@ -236,5 +246,5 @@ function headersFor({ headers, identity, length, upgrade }: ProxiedRequest): Non
   return sent;
 }
 
-/** Names are sent in UTF-8, and the port takes a character for each byte of a header. */
+/** Encodes a name for a header: names are sent in UTF-8, and the HTTP port expects one character per byte. */
 const inHeader = (name: string): string => Array.from(utf8(name), (byte) => String.fromCharCode(byte)).join('');

@@ -1,16 +1,17 @@
 /**
- * A controller creates hundreds of objects from one template in a row. Objects that differ only in their names, and Pods also in
- * the random name of their token volume, share the result of the first: its spec is valid, and its creator manages the same fields.
+ * A cache for validating objects created from one template, as a controller does hundreds of times in a row. Objects
+ * that differ only in their names (and, for Pods, in the random name of the token volume) share the first one's result:
+ * its spec is valid, and its creator manages the same fields.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { Writer } from '#src/api/managed-fields/managed-fields.ts';
 import type { KubeObject, ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
-/** Larger objects are rare and would only use memory. */
+/** The size limit for cached objects. Larger ones are rare and would only use memory. */
 const ALIKE_CHARS_MAX = 16 * 1024;
 
-/** The content of an object without the fields that are different in each object. */
+/** An object's content without the fields that differ between objects from the same template. */
 export interface Likeness {
   /** JSON of the members other than apiVersion, kind and metadata. */
   readonly content: string;
@@ -24,9 +25,9 @@ interface Last extends Likeness {
   managedFields: readonly ManagedFieldsEntry[];
 }
 
-/** No JSON text has this character. */
+/** The placeholder for the token volume's name. No JSON text contains this character. */
 const GAP = '\0';
-/** Every name of this form is as valid as any other. */
+/** Matches the name of a token volume. All names of this form are equally valid. */
 const TOKEN_VOLUME = /^kube-api-access-[a-z0-9]{5}$/;
 
 export function likenessOf({ apiVersion: _version, kind, metadata, ...members }: KubeObject): Likeness {
@@ -43,7 +44,7 @@ export class Alike {
   /** The shape of the last valid object, after admission. */
   readonly #valid = new WeakMap<Kind, string>();
 
-  /** Returns true if the last object of the kind had this content, so that it is valid. */
+  /** Whether the last valid object of the kind had the same content, so that this one is valid too. */
   isKnown(kind: Kind, { shape }: Likeness): boolean {
     return this.#valid.get(kind) === shape;
   }
@@ -52,7 +53,7 @@ export class Alike {
     if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
-  /** The entries for a new object; undefined if they must be computed. */
+  /** Returns the cached managedFields for a new object; undefined if they must be computed. */
   managedFields(kind: Kind, { content, metadata }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
     if (last === undefined || last.content !== content || last.metadata !== metadata) return undefined;

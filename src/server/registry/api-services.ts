@@ -1,6 +1,6 @@
 /**
- * apiregistration.k8s.io/v1 APIService: its validation, the status of those that this server serves, and the search for remote
- * ones.
+ * apiregistration.k8s.io/v1 APIService: validation, the status of those that this server serves itself, and lookup of
+ * remote ones.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
@@ -36,7 +36,7 @@ export function isApiServiceKind(kind: { group: string; resource: string }): boo
   return kind.group === 'apiregistration.k8s.io' && kind.resource === 'apiservices';
 }
 
-/** Fills in defaults, in place, and validates. It does nothing for other kinds. */
+/** Applies defaults to an APIService in place, and validates it. Does nothing for other kinds. */
 export function judgeApiService(kind: Kind, object: NamedObject): StatusCause[] {
   if (!isApiServiceKind(kind)) return [];
   const causes = new Causes();
@@ -113,8 +113,9 @@ export function remoteApiService(core: RegistryCore, group: string, version: str
 }
 
 /**
- * Returns the function that finds all APIServices of other servers, the group with the highest priority first. They are decoded again
- * only after one of them has changed: requests for custom resources ask each time. The objects are shared: never change one.
+ * Returns a function that lists all remote APIServices, the highest-priority group first. They are decoded again only
+ * after one has changed, because every request for a custom resource calls it. The objects are shared and must not be
+ * modified.
  */
 export function remoteApiServices(core: RegistryCore): () => readonly ApiService[] {
   let known: { values: readonly Value[]; services: readonly ApiService[] } = { values: [], services: [] };

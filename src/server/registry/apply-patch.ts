@@ -40,13 +40,19 @@ export function applyPatch(
   return { object, warnings: decoded.warnings };
 }
 
-/** A user who may patch a Secret may not always read it, and error messages end up in logs. */
+/**
+ * Returns the text quoted in an error. It is redacted for Secrets, because a user who may patch a Secret may not be
+ * allowed to read it, and error messages end up in logs.
+ */
 function shownOf({ typeName }: PatchedType, patch: Patch, patched: unknown): string {
   if (typeName === SECRET_TYPE) return REDACTED;
   return patch.type === 'strategic' ? goText(patch.body) : shortened(patched);
 }
 
-/** The result is no object of the type; kubectl shows `The request is invalid: patch: …`. */
+/**
+ * Returns the error for a patch whose result is not a valid object of the type; kubectl shows `The request is invalid:
+ * patch: …`.
+ */
 function unfit(shown: string, problem: string): ApiError {
   const message = `Invalid value: ${JSON.stringify(shown)}: ${problem}`;
   return new ApiError(422, 'Invalid', ` "" is invalid: patch: ${message}`, {

@@ -1,6 +1,7 @@
 /**
- * ConfigMap kube-system/extension-apiserver-authentication: by it an aggregated API server, or an adapter of metrics, knows the
- * clients of this one, and believes the names that it passes on. Source: Kubernetes 1.36 pkg/controlplane/controller/clusterauthenticationtrust.
+ * The ConfigMap kube-system/extension-apiserver-authentication. Aggregated API servers and metrics adapters use it to
+ * authenticate this server's clients, and to trust the user names that this server forwards. Source: Kubernetes 1.36
+ * pkg/controlplane/controller/clusterauthenticationtrust.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
@@ -13,12 +14,15 @@ import { utf8 } from './bytes.ts';
 const PLACE = { namespace: 'kube-system', name: 'extension-apiserver-authentication' };
 
 export interface AuthenticationTrust {
-  /** Authority of clients' certificates, and of the certificate that the API server shows to aggregated ones. */
+  /**
+   * The CA of client certificates; `frontProxy` is the CA of the certificate that the API server presents to aggregated
+   * servers.
+   */
   client: string;
   frontProxy: string;
-  /** The names in that certificate. */
+  /** The names in the front-proxy certificate. */
   frontProxyNames: readonly string[];
-  /** SHA-256, in hex, of authorities that the cluster does not trust any more; absent: none. */
+  /** The SHA-256 hashes, in hex, of CAs that the cluster no longer trusts. */
   ended?: readonly string[];
 }
 
@@ -34,7 +38,7 @@ function dataOf({ client, frontProxy, frontProxyNames }: AuthenticationTrust): R
   };
 }
 
-/** Authorities that others have added are kept, and so is their other data. */
+/** Merges our data into the ConfigMap's, keeping the CAs and other data that others have added. */
 function merged(
   before: Record<string, string>,
   own: Record<string, string>,

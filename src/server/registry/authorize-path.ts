@@ -1,9 +1,12 @@
-/** Permission for paths that are no resources: roles with nonResourceURLs, and health checks for everybody. */
+/** Authorizes non-resource paths: by roles with nonResourceURLs, with health checks open to everybody. */
 import { type Grant, NotPermitted, type Rbac } from './access-questions.ts';
 import { isUnlimited } from './authorize.ts';
 import { holdsUrl, type PathQuestion } from './path-rules.ts';
 
-/** Load balancers read these, whatever has become of the roles. */
+/**
+ * The paths that are always allowed, because load balancers must be able to read them whatever has happened to the
+ * roles.
+ */
 const ALWAYS_ALLOWED = ['/healthz', '/readyz', '/livez'];
 /** The rules of system:discovery and system:public-info-viewer, which apply until the first leader has written its roles. */
 const PUBLIC = ['/healthz', '/livez', '/readyz', '/version', '/version/'];
@@ -13,7 +16,7 @@ export function isPathAllowed(question: PathQuestion, rbac: Rbac | undefined): b
   return pathGrantOf(question, rbac) !== undefined;
 }
 
-/** The rule that allows the request; undefined: nothing does. */
+/** Returns the grant that allows the request; undefined if nothing does. */
 export function pathGrantOf(question: PathQuestion, rbac: Rbac | undefined): Grant | undefined {
   const { identity, verb, path } = question;
   if (isUnlimited(identity)) return { by: 'unlimited' };
@@ -29,7 +32,7 @@ function isFirst({ identity, path }: PathQuestion): boolean {
   return paths.some((own) => holdsUrl(own, path));
 }
 
-/** @throws ApiError 403 in the words of Kubernetes. */
+/** Requires permission for a path. @throws ApiError 403 with Kubernetes' wording. */
 export function requirePath(question: PathQuestion, rbac: Rbac): void {
   if (isPathAllowed(question, rbac)) return;
   const { identity, verb, path } = question;

@@ -1,7 +1,7 @@
 /**
- * The authorizer, one chain for requests and reviews alike: the group system:masters, the fixed rules of nodes
- * (node-authorizer.ts) and components (fixed-rules.ts), roles and bindings (rbac.ts), and the webhook. Each link may allow; none
- * forbids.
+ * The authorizer: one chain for both requests and access reviews. It checks the group system:masters, the built-in
+ * rules for nodes (node-authorizer.ts) and components (fixed-rules.ts), roles and bindings (rbac.ts), and the webhook.
+ * Each step may allow a request; none can deny it.
  */
 import type { Identity } from '#src/client/client.ts';
 import { type Attributes, type Grant, NotPermitted } from './access-questions.ts';
@@ -9,10 +9,10 @@ import { COMPONENTS, fits } from './fixed-rules.ts';
 import { nodeRuleOf } from './node-authorizer.ts';
 import { qualified } from './refusals.ts';
 
-/** system:kube-controller-manager represents the controllers of the leader, which may do everything. */
+/** The users that may do everything. system:kube-controller-manager represents the leader's controllers. */
 export const UNLIMITED_USERS: readonly string[] = ['system:kube-controller-manager', 'system:apiserver'];
 
-/** Questions about the caller need no permission, only an authenticated user. */
+/** The reviews in which callers ask about themselves. They need no permission, only an authenticated user. */
 const SELF_REVIEWS: Record<string, readonly string[]> = {
   'authentication.k8s.io': ['selfsubjectreviews'],
   'authorization.k8s.io': ['selfsubjectaccessreviews', 'selfsubjectrulesreviews'],
@@ -27,20 +27,20 @@ export function nodeNameOf(identity: Identity): string | undefined {
 }
 
 /**
- * The node whose limits apply to this identity. The kubelet inside a server has none: its process holds the whole state and all
- * keys.
+ * Returns the node whose restrictions apply to this identity. The kubelet inside a server is unrestricted, since its
+ * process holds the complete state and all keys.
  */
 export function limitedNodeOf(identity: Identity): string | undefined {
   const node = nodeNameOf(identity);
   return node === undefined || isUnlimited(identity) ? undefined : node;
 }
 
-/** Returns true if the fixed permissions allow it, without roles and bindings. */
+/** Whether the identity may do everything, regardless of roles and bindings. */
 export function isUnlimited(identity: Identity): boolean {
   return identity.groups.includes('system:masters') || UNLIMITED_USERS.includes(identity.user);
 }
 
-/** Returns true if this identity has permissions that are fixed here and appear in no role. */
+/** Whether the identity has built-in permissions that appear in no role. */
 export function hasFixedRules(identity: Identity): boolean {
   return nodeNameOf(identity) !== undefined || Object.hasOwn(COMPONENTS, identity.user);
 }
@@ -49,7 +49,7 @@ export function isAllowed(asked: Attributes): boolean {
   return grantOf(asked) !== undefined;
 }
 
-/** The first rule that allows the request; undefined: nothing does. */
+/** Returns the first grant that allows the request; undefined if nothing does. */
 export function grantOf(asked: Attributes): Grant | undefined {
   if (isUnlimited(asked.identity)) return { by: 'unlimited' };
   const { rbac } = asked;
@@ -76,12 +76,12 @@ function nodeGrantOf(asked: Attributes): Grant | undefined {
 
 function componentGrantOf(asked: Attributes): Grant | undefined {
   const { user } = asked.identity;
-  // Users choose their names: one may be called `constructor`.
+  // `Object.hasOwn` is needed because users choose their names, and one may be called `constructor`.
   const at = Object.hasOwn(COMPONENTS, user) ? (COMPONENTS[user]?.findIndex((rule) => fits(rule, asked)) ?? -1) : -1;
   return at === -1 ? undefined : { by: 'component', rule: at + 1 };
 }
 
-/** @throws ApiError 403 in the words of Kubernetes. */
+/** Requires permission for a request. @throws ApiError 403 with Kubernetes' wording. */
 export function requireAllowed(asked: Attributes): void {
   if (isAllowed(asked)) return;
   const resource =

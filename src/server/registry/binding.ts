@@ -1,4 +1,4 @@
-/** POST pods/NAME/binding: gives a Pod to a node. */
+/** POST pods/NAME/binding: assigns a Pod to a node. */
 import type { Kind } from '#src/api/kinds.ts';
 import { formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -48,7 +48,10 @@ export function planBinding(core: RegistryCore, asked: Asked, what: Binding): Pl
   };
 }
 
-/** Undefined: the Pod does not exist, or webhooks, policies or the rules for nodes must see the whole binding. */
+/**
+ * Prepares the fast path for a binding. Returns undefined if the Pod does not exist, or if webhooks, policies or the
+ * node restrictions must see the complete binding.
+ */
 function quickBindingOf(
   core: RegistryCore,
   view: StoreView,
@@ -79,7 +82,10 @@ function bindingObject(
   return { kind: 'Binding', apiVersion: 'v1', metadata, target: { kind: 'Node', name: node } } as KubeObject;
 }
 
-/** A webhook may have changed the node, the labels and the annotations, or have taken them away. */
+/**
+ * Reads the binding back after admission, since a webhook may have changed or removed the node, the labels and the
+ * annotations.
+ */
 function admittedBinding(
   kind: Kind,
   { uid, resourceVersion }: Binding,
@@ -102,7 +108,7 @@ function admittedBinding(
 interface BindingRequest {
   kind: Kind;
   node: string;
-  /** Empty: the binding accepts any uid. */
+  /** The required uid of the Pod; '' accepts any. */
   uid: string;
   resourceVersion?: string | undefined;
   annotations?: Record<string, string>;
@@ -110,7 +116,10 @@ interface BindingRequest {
   nowMs: number;
 }
 
-/** Gives the Pod a node. @throws ApiError 409 when it has one already, is being deleted, or is another Pod. */
+/**
+ * Returns the Pod with its node set. @throws ApiError 409 if it already has a node, is being deleted, or has a
+ * different uid.
+ */
 function bound(object: NamedObject, request: BindingRequest): NamedObject {
   const pod = object as NamedObject & Pod;
   const name = pod.metadata.name ?? '';

@@ -1,6 +1,6 @@
 /**
- * Admission of a request whose body is not the object itself: a binding, an eviction, a Scale, a token request, the options of
- * exec, attach, port-forward and proxy. Only webhooks and policies are asked; the plugins handle whole objects.
+ * Admission for requests whose body is not the object itself: a binding, an eviction, a Scale, a token request, or the
+ * options of exec, attach, port-forward and proxy. Only webhooks and policies run; the plugins handle whole objects.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -19,13 +19,13 @@ export interface AdmittedBody {
   /** Webhooks change this object in place. */
   object: KubeObject;
   old?: KubeObject;
-  /** `CreateOptions` …; absent: the request has no options. */
+  /** The kind of the request's options, such as `CreateOptions`; absent if it has none. */
   optionsKind?: string;
   /** Called between mutating and validating admission. */
   onMutated?: () => void;
 }
 
-/** @throws ApiError. */
+/** Runs mutating and validating admission on a body. @throws ApiError. */
 export function admitBody(
   core: RegistryCore,
   view: StoreView,
@@ -71,7 +71,7 @@ export async function admitConnect(core: RegistryCore, asked: Asked, options: Ku
   let connected: Connected = { options, warnings: [] };
   const body = { group: '', version: 'v1', kind: options.kind ?? '' };
   await judged(core, (view) => {
-    // A second judgement starts with the options as they were sent.
+    // If admission runs again, it starts from the options as they were sent.
     connected = { options: { ...options }, warnings: [] };
     const sent: AdmittedBody = { operation: 'CONNECT', body, object: connected.options };
     return admitBody(core, view, { asked, body: sent, warnings: connected.warnings });

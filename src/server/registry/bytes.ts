@@ -1,6 +1,6 @@
 /**
- * Objects as stored bytes: JSON with a gap for the revision. The gap is the first member of `metadata`, so that its place is
- * found without a search.
+ * Objects as stored bytes: JSON with a gap for the resourceVersion. The gap is the first member of `metadata`, so its
+ * position is known without a search.
  */
 import { deepEqual, type KubeObject, type ObjectMeta } from '#src/api/object.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -15,8 +15,8 @@ export function utf8(text: string): Uint8Array {
 }
 
 /**
- * Splits an object around the digits of metadata.resourceVersion and ignores the present ones. `content` is the JSON of the
- * members other than the metadata, if the caller has it already.
+ * Serializes an object as the bytes before and after the digits of metadata.resourceVersion, ignoring its current
+ * value. `content` is the JSON of the members other than the metadata, if the caller already has it.
  */
 export function splitAroundRevision(object: KubeObject, content?: string): { head: Uint8Array; tail: Uint8Array } {
   const { apiVersion, kind, metadata, ...rest } = object;
@@ -33,7 +33,7 @@ export function splitAroundRevision(object: KubeObject, content?: string): { hea
 
 const HEADS = new BoundedCache<string, Uint8Array>({ bytesMax: MIB });
 
-/** The bytes before the gap. All objects of a kind share them: never change them. */
+/** Returns the bytes before the gap. All objects of a kind share them, so they must not be modified. */
 function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8Array {
   const key = `${apiVersion} ${kind}`;
   let head = HEADS.get(key);
@@ -46,7 +46,10 @@ function headOf(apiVersion: string | undefined, kind: string | undefined): Uint8
   return head;
 }
 
-/** Each call returns a new object that the caller may change. `isLean` leaves out managedFields, which are half of it. */
+/**
+ * Decodes a stored value into a new object that the caller may modify. `isLean` leaves out managedFields, which make up
+ * half of it.
+ */
 export function decodeValue(value: Value, isLean = false): KubeObject & { metadata: ObjectMeta } {
   const cut = isLean ? skimManagedFields(value) : undefined;
   const object = parseExactJson(value.bytes, cut) as KubeObject & { metadata: ObjectMeta };
@@ -56,7 +59,7 @@ export function decodeValue(value: Value, isLean = false): KubeObject & { metada
   return object;
 }
 
-/** The value of a marker key names the object that holds it. */
+/** Returns the value of a marker key, which names the object that holds the key. */
 export function markerBytes(holder: Record<string, string>): { head: Uint8Array; tail: Uint8Array } {
   return {
     head: encoder.encode(`{"holder":${JSON.stringify(holder)},"revision":"`),

@@ -11,9 +11,9 @@ import type { Key } from '#src/base/store/command.ts';
 import type { RegistryCore } from './core.ts';
 import { serviceIpKey } from './keys.ts';
 
-/** Keys that are tried before a range counts as full. */
+/** The number of addresses tried before a range counts as full. */
 const PROBES_MAX = 65_536;
-/** Addresses that are drawn from an IPv6 range; users may choose those above. */
+/** The number of addresses in an IPv6 range that are assigned automatically; users may choose those above them. */
 const DRAWN_MAX = 2 ** 20;
 
 interface Range {
@@ -36,13 +36,16 @@ function rangeOf({ config }: Place, family: string): Range | undefined {
   return { text, base: baseOf(cidr), size, write };
 }
 
-/** An address has one key, in whatever form it is written. */
+/** Returns the store key of an address, which is the same however the address is spelled. */
 export function clusterIpKey(ip: string): Key {
   const cidr = ip.includes(':') ? parseCidr(`${ip}/128`) : undefined;
   return serviceIpKey(cidr ? formatIpv6(cidr.address) : ip);
 }
 
-/** Fills in missing addresses and checks new ones. `before` are the present addresses of the Service. @throws ApiError 422. */
+/**
+ * Fills in missing addresses and validates new ones. `before` are the Service's current addresses. @throws ApiError
+ * 422.
+ */
 export function fillClusterIps(
   place: Place,
   service: Service,
@@ -51,7 +54,8 @@ export function fillClusterIps(
   const { spec } = service;
   if (spec === undefined) return;
   const { clusterIP = '', clusterIPs = [] } = spec;
-  // A client that changes one of the two fields changes the older one; validation decides whether that is allowed.
+  // A client that changes only one of the two fields changes the older `clusterIP`; validation decides whether that is
+  // allowed.
   const given = clusterIP === '' ? clusterIPs : [clusterIP, ...clusterIPs.slice(1)];
   if (given[0] === 'None') {
     spec.clusterIP = 'None';
@@ -61,7 +65,7 @@ export function fillClusterIps(
   const all = (spec.ipFamilies ?? ['IPv4']).map((family, i) => {
     const ip = given[i] ?? '';
     if (ip === '') return pickIp(place, family, taken, refuse);
-    // An address that must not change is refused by validation, whatever the new value is. So is a text that is no address.
+    // Changes to an immutable address, and strings that are not addresses, are left to validation, which rejects them.
     if (before[i] === undefined && isIp(ip).length === 0) checkIp(place, ip, taken, refuse);
     return ip;
   });
@@ -112,7 +116,7 @@ function pickIp(place: Place, family: string, taken: Taken, refuse: Refuse): str
   return at(found);
 }
 
-/** A free number in [from, to]: a random start, then the next free one. */
+/** Returns a free number in [from, to]: the next free one after a random start. */
 export function pick(random: Random, from: number, to: number, free: (n: number) => boolean): number | undefined {
   const count = to - from + 1;
   if (count <= 0) return undefined;

@@ -15,24 +15,24 @@ import type { Plan, Planner, WriteAnswer } from './plan.ts';
 import { isStoredForm } from './raw.ts';
 import { fenced, qualified } from './refusals.ts';
 
-/** A write that loses races against others is planned again for this long, and this often. Its client may wait for a minute. */
+/** How long, and how many times, a write that loses races is replanned. Its client may wait for a minute. */
 export const CONTENTION_MS_MAX = 30_000;
 export const WRITE_ATTEMPTS_MAX = 1000;
 /**
- * Deletions that are planned at the same time, since each may have to wait for webhooks. Other writes are planned one after the
- * other: they may be large, and pause between their stages.
+ * The number of deletions planned concurrently, since each may have to wait for webhooks. Other writes are planned one
+ * at a time, because they may be large and pause between their stages.
  */
 export const DELETIONS_AT_ONCE = 16;
-/** Writes of a batch that are planned before other work may run. */
+/** The number of writes in a batch that are planned before yielding to other work. */
 const PLAN_SLICE_WRITES = 64;
 /**
- * A batch is planned and proposed in parts of about this many bytes, written or removed: every server applies a proposal in one turn
- * of its event loop. A usual batch of Pods is one part.
+ * A batch is planned and proposed in parts of about this many bytes, written or removed, because every server applies a
+ * proposal in a single event-loop turn. A typical batch of Pods is one part.
  */
 export const BATCH_BYTES_MAX = 1024 * 1024;
 
 export interface CommitOptions extends WriteOptions {
-  /** The writer, for the store's quota; absent: a user. */
+  /** The writer's identity, for the store's quota. If absent, the writer counts as an ordinary user. */
   identity?: Identity;
 }
 
@@ -46,9 +46,9 @@ export async function commit(core: RegistryCore, planner: Planner, options: Comm
 export type Committed = ({ ok: true } & WriteAnswer) | { ok: false; error: Error };
 
 /**
- * Independent writes as one proposal, or several if they are large; those that lost a race are planned and proposed again together.
- * A write that was refused before it could be planned is included with its refusal. Of a large object that one of several writes
- * removes, only the metadata is returned.
+ * Commits independent writes as one proposal, or several if they are large. Writes that lose a race are replanned and
+ * proposed again together. A write that was rejected before planning is passed in as its error. When one of several
+ * writes removes a large object, only its metadata is returned.
  */
 export async function commitAll(
   core: RegistryCore,
@@ -87,7 +87,7 @@ export async function commitAll(
   return done.map((committed, i) => committed ?? lostRace(lost.get(i)));
 }
 
-/** The key whose condition has failed. */
+/** Returns the key whose condition failed. */
 function lostKey(transaction: Transaction | undefined, result: TransactionResult | undefined): Key | undefined {
   if (result?.ok !== false || result.failed.type !== 'condition') return undefined;
   const condition = transaction?.conditions[result.failed.index];
@@ -97,21 +97,21 @@ function lostKey(transaction: Transaction | undefined, result: TransactionResult
 /** One attempt at the writes of a batch that have no outcome yet. */
 interface Batch {
   planners: readonly (Planner | ApiError)[];
-  /** Which of the planners have no outcome yet. */
+  /** The indexes of the planners that have no outcome yet. */
   waiting: readonly number[];
   plansAtOnce: number;
   options: CommitOptions;
   done: (Committed | undefined)[];
-  /** The first place in `waiting` that is not planned yet. */
+  /** The first position in `waiting` that has not been planned yet. */
   next: number;
-  /** Plans that are in no part yet, in the order in which the writes were given. */
+  /** The plans that have not been put into a part yet, in the order in which the writes were given. */
   planned: Part;
 }
 
-/** Plans, each with the number of its write. */
+/** Plans, each with the index of its write. */
 type Part = [number, Plan][];
 
-/** Plans writes until there are enough for a proposal, and takes those. */
+/** Plans writes until there are enough for one proposal, and returns them. */
 async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
   const { planners, waiting, plansAtOnce, options, done, planned } = batch;
   const slices = new Slices(core.clock, PLAN_SLICE_WRITES);
@@ -148,14 +148,14 @@ function withoutRemoved(plan: Plan): Plan {
   return { ...plan, object: { apiVersion, kind, metadata } };
 }
 
-/** Proposes the plans that the store has room for. The others are refused, and leave `part`. */
+/** Proposes the plans that fit into the store's quota. The others are rejected and removed from `part`. */
 async function proposePart(
   core: RegistryCore,
   part: Part,
   { options, done }: Batch,
 ): Promise<{ transactions: Transaction[]; results: TransactionResult[] }> {
   if (part.length === 0) return { transactions: [], results: [] };
-  // Encoding a large proposal for log and peers is a stage of its own.
+  // Yield first, because encoding a large proposal for the log and the peers is a stage of its own.
   await betweenStages(core.clock, Math.max(...part.map(([, plan]) => putBytes(plan))));
   const plans = part.map(([, plan]) => plan);
   let room = core.storeQuota.reserve(plans, options);
@@ -214,7 +214,7 @@ function planAtOnce(core: RegistryCore, planner: Planner, options: WriteOptions)
   return withConversions(core, async () => await planOne(core, next, options)).catch(refusalOf);
 }
 
-/** The plan writes something, and needs no conversion to the stored version. */
+/** Whether the plan writes something and needs no conversion to the stored version. */
 function isReady({ operations, resource }: Plan): boolean {
   return operations.length > 0 && (resource as Partial<Kind>).custom?.conversion === undefined;
 }
@@ -225,7 +225,8 @@ async function planOne(core: RegistryCore, planner: Planner, options: WriteOptio
       const plan = await judged(core, planner);
       if (plan.operations.length > 0) return { plan: await inStoredVersion(core, plan) };
     }
-    // No condition will be checked at apply, so that the state behind this plan must be confirmed now.
+    // This plan writes nothing, so no condition will be checked when the log is applied; the state behind it must be
+    // confirmed by a quorum now.
     const confirmed = await planner(await viewOf(core, { type: 'linearizable' }));
     if (confirmed.operations.length > 0 && options.dryRun !== true)
       return { plan: await inStoredVersion(core, confirmed) };
@@ -238,8 +239,8 @@ async function planOne(core: RegistryCore, planner: Planner, options: WriteOptio
 }
 
 /**
- * The error belongs to one write of several, even if it is a bug: the other writes proceed. Faults of the replica
- * concern all writes.
+ * Turns an error into the result of one write, even if it is a bug, so that the other writes proceed. Faults of the
+ * replica affect all writes and are rethrown.
  */
 function refusalOf(error: unknown): { committed: Committed } {
   if (error instanceof ApiError || (error instanceof Error && !isFault(error)))
@@ -252,7 +253,10 @@ function transactionOf(plan: Plan, options: WriteOptions): Transaction {
   return { conditions: [...fence, ...plan.conditions], operations: plan.operations };
 }
 
-/** Undefined: a condition failed, so that the write must be planned again. */
+/**
+ * Converts a transaction's result to the write's result. Returns undefined if a condition failed and the write must be
+ * replanned.
+ */
 function interpretResult(
   plan: Plan,
   result: TransactionResult | undefined,
@@ -275,7 +279,7 @@ function interpretResult(
       object ??= { ...plan.object, metadata: { ...plan.object.metadata, resourceVersion } };
       return object;
     },
-    // Only an answer over HTTP needs the bytes.
+    // The bytes are built on demand, since only an HTTP response needs them.
     get bytes() {
       return bytesOf(plan, resourceVersion);
     },
@@ -296,7 +300,10 @@ function bytesOf({ resource, outcome, operations }: Plan, resourceVersion: strin
   return bytes;
 }
 
-/** The client has set no condition that failed, so this is no conflict: clients repeat a request after a 429 by themselves. */
+/**
+ * Returns 429 for a write that kept losing races. It is not a 409, because no condition set by the client failed, and
+ * clients retry a 429 by themselves.
+ */
 function lostRace(plan: Plan | undefined): Committed {
   if (plan === undefined) return { ok: false, error: new ApiError(500, 'InternalError', 'a write was never planned') };
   const text = `${qualified(plan.resource)} "${plan.name}" was not written, because too many other writes compete with it; try again`;

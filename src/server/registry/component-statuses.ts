@@ -1,7 +1,7 @@
 /**
  * ComponentStatus: the state of the control plane, computed for each request and never stored. The scheduler and the
- * controllers run on the leader. A state that a quorum has just confirmed proves that there is a leader, which also answers for
- * etcd.
+ * controllers run on the leader. A state that a quorum has just confirmed proves that there is a leader, which also
+ * stands in for etcd.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -32,7 +32,7 @@ export async function listComponentStatuses(core: RegistryCore, kind: Kind, opti
   return { revision: core.reader.local().revision, continue: undefined, remainingItemCount: undefined, items };
 }
 
-/** The reason why no quorum confirms the state; undefined: a quorum does. */
+/** Returns why no quorum confirms the state; undefined if one does. */
 async function problemOf(core: RegistryCore): Promise<string | undefined> {
   try {
     await viewOf(core, { type: 'linearizable' });

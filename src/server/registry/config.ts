@@ -9,9 +9,9 @@ export interface AccessWebhookSettings {
 }
 
 export interface ReviewServer {
-  /** https://HOST:PORT/PATH */
+  /** The webhook's URL: https://HOST:PORT/PATH. */
   url: string;
-  /** Absent: the authorities of the system are trusted. */
+  /** The CA certificates to trust; by default the system's. */
   authorityPem?: string | undefined;
   certificatePem?: string | undefined;
   privateKeyPem?: string | undefined;
@@ -20,24 +20,27 @@ export interface ReviewServer {
 
 export interface OidcSettings {
   issuerUrl: string;
-  /** One of the audiences of the token must be this. */
+  /** The client id, which must be one of the token's audiences. */
   clientId: string;
   usernameClaim: string;
-  /** '-': none. Absent: the issuer and `#`, except for the claim `email`. */
+  /** The prefix of user names; '-' for none. By default it is the issuer and `#`, unless the claim is `email`. */
   usernamePrefix?: string | undefined;
   groupsClaim?: string | undefined;
   groupsPrefix: string;
-  /** These claims must have exactly these texts. */
+  /** Claims that must have exactly these values. */
   requiredClaims: Record<string, string>;
   signingAlgorithms: readonly WebAlgorithm[];
-  /** Absent: the authorities of the system are trusted. */
+  /** The CA certificates to trust; by default the system's. */
   authorityPem?: string | undefined;
-  /** For the login of the dashboard: the secret of this client at the issuer, if it wants one, and what is asked for. */
+  /** For the dashboard's login: this client's secret, if the issuer requires one, and the scopes to request. */
   clientSecret?: string | undefined;
   scopes?: readonly string[] | undefined;
 }
 
-/** Each part is absent where the settings of the node do not have it. */
+/**
+ * The settings for external authentication and authorization. Each part is absent if the node's settings do not
+ * configure it.
+ */
 export interface OutsideSettings {
   oidc?: OidcSettings | undefined;
   tokenWebhook?: TokenWebhookSettings | undefined;
@@ -52,13 +55,13 @@ export interface TokenWebhookSettings {
 export interface RegistryConfig {
   /** IPv4 range of ClusterIPs, e.g. 10.96.0.0/12. */
   serviceCidr: string;
-  /** IPv6 range of ClusterIPs; '' or absent: Services have IPv4 only. */
+  /** The IPv6 range of ClusterIPs. If it is '' or absent, Services are IPv4 only. */
   secondServiceCidr?: string;
-  /** Inclusive; Kubernetes' default is 30000-32767. */
+  /** The inclusive range of node ports; Kubernetes' default is 30000-32767. */
   nodePortRange?: { from: number; to: number };
   /** Seconds Pods stay on a node that is not ready or unreachable; Kubernetes' default is 300. */
   evictionTolerationSeconds?: number;
-  /** Quotas that the quota keeper handles in one round. */
+  /** The maximum number of quotas that the quota keeper handles in one round. */
   roundQuotasMax?: number;
   /** Defaults and exemptions of Pod Security admission. */
   podSecurity?: PodSecuritySettings;
@@ -69,8 +72,8 @@ export interface RegistryConfig {
 type Check<T> = (value: T) => unknown;
 
 /**
- * By the name of the ConfigMap: a check of its whole data, or one for each key. It throws an error that names the field, its value
- * and what is right.
+ * The validators of settings ConfigMaps, keyed by name: one for the whole data, or one per key. A validator throws an
+ * error that names the field, its value and what is expected.
  */
 export type SettingsChecks = Readonly<
   Record<string, Check<Readonly<Record<string, string>>> | Readonly<Record<string, Check<string>>>>

@@ -1,14 +1,17 @@
 /**
- * Writes that have lost a race for one key take turns. Without that, each round of N such writes has one winner and N - 1 wasted
- * plans. A write that meets no other never comes here.
+ * Serializes writes that have lost a race for the same key. Otherwise each round of N such writes would have one winner
+ * and N - 1 wasted plans. A write without contention never gets here.
  */
 import type { Key } from '#src/base/store/command.ts';
 
 export class Contention {
-  /** By key: resolves when the last write in its line is done. Each entry belongs to a running request, which bounds them. */
+  /**
+   * For each key, a promise that resolves when the last queued write is done. Each entry belongs to a running request,
+   * which bounds the map's size.
+   */
   readonly #last = new Map<Key, Promise<void>>();
 
-  /** Resolves when the earlier writes of this key are done, with the function that ends this one's turn. */
+  /** Resolves when the earlier writes of this key are done, with the function that ends this write's turn. */
   async turn(key: Key): Promise<() => void> {
     const before = this.#last.get(key);
     const { promise, resolve } = Promise.withResolvers<void>();

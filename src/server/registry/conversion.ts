@@ -18,14 +18,14 @@ import { openWatch, type RawWatch } from './watch.ts';
 import { callWebhook } from './webhook-client.ts';
 
 export const CONVERSION_TIMEOUT_MS = 30_000;
-/** Objects in one call of the webhook. */
+/** The number of objects per webhook call. */
 const CONVERSION_LOT_OBJECTS = 250;
-/** Conversions that one write may need. */
+/** The maximum number of conversions that one write may need. */
 const CONVERSIONS_PER_WRITE_MAX = 8;
 
 type Convertible = NonNullable<NonNullable<Kind['custom']>['conversion']>;
 
-/** @throws ApiError 500 with the message of the webhook. */
+/** Calls the conversion webhook. @throws ApiError 500 with the webhook's message. */
 async function convert(
   core: WebhookContext,
   conversion: Convertible,
@@ -55,7 +55,7 @@ async function convert(
   return converted;
 }
 
-/** The kind, but its objects are read in the version in which they are stored. */
+/** Returns a variant of the kind whose objects are read in their stored version. */
 function storedKind(kind: Kind): Kind {
   return kind.custom === undefined ? kind : { ...kind, custom: { ...kind.custom, readsStored: true } };
 }
@@ -84,7 +84,7 @@ export async function readConverted(
   return raw as RawObject;
 }
 
-/** Field selectors match the stored version. */
+/** Lists objects and converts them. Field selectors match the stored version. */
 export async function listConverted(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
   if (kind.custom?.conversion === undefined) return await readList(core, kind, options);
   const list = await readList(core, storedKind(kind), options);

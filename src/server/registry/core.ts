@@ -1,4 +1,7 @@
-/** The parts that every verb of the registry uses, and the rule that a refusal is confirmed. */
+/**
+ * The dependencies that every verb of the registry uses, and the rule that a rejection is confirmed by a quorum before
+ * it is returned.
+ */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { ApiError } from '#src/api/api-error.ts';
@@ -34,21 +37,21 @@ export interface RegistryPorts {
   log: Log;
   proposer: Proposer;
   reader: Reader;
-  /** Signs and verifies the tokens of ServiceAccounts; absent if there are none. */
+  /** Signs and verifies ServiceAccount tokens; absent if the server issues none. */
   tokens?: TokenKeys;
   /** Verifies tokens of an OpenID issuer. */
   webKeys?: WebKeys | undefined;
-  /** Calls webhooks; without it a write that needs one is refused. */
+  /** Calls webhooks. Without it, a write that needs a webhook is rejected. */
   http?: Pick<Http, 'fetch' | 'open'>;
   /** Measures nodes for metrics.k8s.io; without it there are no measurements. */
   measureNode?: MeasureNode;
   /** Returns true while the cluster takes part in a federation. */
   isFederated?: (view: StoreView) => boolean;
-  /** The Pod range that the cluster has given a node; undefined if it has no record of that node. */
+  /** Returns the Pod range that the cluster has assigned to a node; undefined if it has no record of that node. */
   podCidrOf?: (view: StoreView, node: string) => string | undefined;
-  /** How large the state may become; absent or undefined: any size. */
+  /** Returns the store's size limit. If this is absent or returns undefined, there is no limit. */
   storeLimit?: (view: StoreView) => StoreLimit | undefined;
-  /** Warnings about the data that only this node has. */
+  /** Returns warnings about data that only the given node has. */
   cordonWarnings?: (
     view: StoreView,
     node: string,
@@ -56,7 +59,7 @@ export interface RegistryPorts {
   ) => string[];
   /** Validates the user-written settings of Kontiki. */
   settingsChecks?: SettingsChecks;
-  /** The certificate that this server shows to aggregated API servers. */
+  /** Returns the certificate that this server presents to aggregated API servers. */
   frontProxy?: () => Promise<{ certificatePem: string; privateKeyPem: string }>;
 }
 
@@ -64,7 +67,7 @@ export interface RegistryCore extends RegistryPorts {
   config: Required<RegistryConfig>;
   decoded: DecodedCache;
   lookups: Lookups;
-  /** The last new object of each kind, whose result objects like it share. */
+  /** The last new object of each kind, whose validation result is reused for objects from the same template. */
   alike: Alike;
   bindings: QuickBindings;
   contention: Contention;
@@ -74,38 +77,41 @@ export interface RegistryCore extends RegistryPorts {
   programs: Programs;
   webhookFailures: WebhookFailures;
   rbac: Rbac;
-  /** Absent where no tokens are accepted. */
+  /** Verifies bearer tokens; absent if no tokens are accepted. */
   judgeToken?: TokenJudge;
-  /** Shares the turns of the event loop among all open watches. */
+  /** Shares event-loop turns fairly among all open watches. */
   turns: Turns;
-  /** Notes of webhooks and policies for the audit log of one request, `name/key` → text. */
+  /** The audit annotations that webhooks and policies add to one request, keyed by `name/key`. */
   annotations?: Record<string, string>;
-  /** How long one request has waited for others. */
+  /** Measures how long one request has waited for others. */
   waits?: Waits;
-  /** For one read: the newest revision when it came, which a quorum has been asked for already. */
+  /** For one read: the newest revision at the time it arrived, already requested from a quorum. */
   newest?: Promise<number> | undefined;
 }
 
-/** The named parts of the core. Each stage of a write declares the ones that it uses. */
+/** A subset of the registry core. Each stage of a write declares the parts that it uses. */
 export type Uses<Part extends keyof RegistryCore> = Pick<RegistryCore, Part>;
 
-/** What a call of a webhook uses. It reads the local state, and cannot wait for a confirmed read. */
+/** The dependencies of a webhook call. It reads the local state, and cannot wait for a confirmed read. */
 export type WebhookContext = Uses<'http' | 'random' | 'waits'> & { reader: Pick<Reader, 'local'> };
 
-/** What admission uses: its plugins, policies and webhooks. */
+/** The dependencies of admission: its plugins, policies and webhooks. */
 export type AdmissionContext = WebhookContext &
   Uses<
     'clock' | 'config' | 'decoded' | 'kinds' | 'log' | 'lookups' | 'programs' | 'rbac' | 'tokens' | 'webhookFailures'
   > &
   Uses<'cordonWarnings' | 'isFederated' | 'podCidrOf' | 'settingsChecks'>;
 
-/** What all stages of a write use together. None of them can propose. */
+/** The dependencies of all stages of a write together. None of the stages can propose. */
 export type WriteContext = AdmissionContext & Uses<'alike'>;
 
-/** What one request brings along. */
+/** The per-request fields of the registry core. */
 export type OfRequest = Pick<RegistryCore, 'waits' | 'newest'>;
 
-/** Waits until the local state is as fresh as asked. @throws ApiError 504 for a revision that does not come. */
+/**
+ * Returns a view of the store once the local state has the requested freshness. @throws ApiError 504 if the revision
+ * does not arrive in time.
+ */
 export async function viewOf(core: RegistryCore, freshness: Freshness): Promise<StoreView> {
   if (freshness.type === 'linearizable' && core.newest !== undefined)
     return await viewOf(core, { type: 'atLeast', revision: await core.newest });
@@ -121,8 +127,8 @@ export async function viewOf(core: RegistryCore, freshness: Freshness): Promise<
 }
 
 /**
- * A refusal that depends on one object alone. If the confirmed state has the same version of it, the refusal holds and no
- * webhook is called again.
+ * A rejection that depends on a single object. If the confirmed state has the same version of that object, the
+ * rejection stands and no webhook is called again.
  */
 export class RefusalOfObject extends ApiError {
   readonly judged: { key: Key; revision: number };
@@ -134,8 +140,8 @@ export class RefusalOfObject extends ApiError {
 }
 
 /**
- * Evaluates a request against the local state. A refusal is given only after ReadIndex has confirmed that state. `judge` may wait for
- * webhooks: the conditions of its plan cover changes in between.
+ * Evaluates a request against the local state. A rejection is returned only after ReadIndex has confirmed that state.
+ * `judge` may wait for webhooks, because the conditions of its plan cover changes in between.
  */
 export async function judged<T>(core: RegistryCore, judge: (view: StoreView) => T | Promise<T>): Promise<T> {
   try {
@@ -151,14 +157,14 @@ export async function judged<T>(core: RegistryCore, judge: (view: StoreView) => 
   }
 }
 
-/** @throws ApiError 400 when it is not a decimal number. */
+/** Parses a resourceVersion. @throws ApiError 400 if it is not a decimal number. */
 export function parseRevision(text: string): number {
   const revision = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (!Number.isSafeInteger(revision)) throw badRequest(`invalid resource version ${JSON.stringify(text)}`);
   return revision;
 }
 
-/** Time for the local state to become as fresh as asked. Kubernetes waits about 3 s for a revision. */
+/** How long to wait for the local state to reach a requested revision. Kubernetes waits about 3 s. */
 const FRESHNESS_DEADLINE_MS = 3_000;
-/** Time for a write to be applied on this node. */
+/** How long to wait for a write to be applied on this node. */
 export const WRITE_DEADLINE_MS = 30_000;

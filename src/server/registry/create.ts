@@ -17,10 +17,10 @@ import { isServiceKind } from './services.ts';
 import { planWrite } from './write.ts';
 import type { Draft } from './admission/attributes.ts';
 
-/** Names that are tried for one generateName, as in Kubernetes since 1.30. */
+/** The number of names tried for one generateName, as in Kubernetes since 1.30. */
 const GENERATE_NAME_TRIES_MAX = 8;
 
-/** `isApply`: a server-side apply, whose object carries its managedFields already. */
+/** Plans a create. `isApply` marks a server-side apply, whose object already has its managedFields. */
 export function planCreate(core: RegistryCore, asked: Asked, sent: KubeObject, { isApply = false } = {}): Planner {
   let given: Given | undefined;
   return (view) => {
@@ -30,11 +30,14 @@ export function planCreate(core: RegistryCore, asked: Asked, sent: KubeObject, {
   };
 }
 
-/** What the server gives the new object. It stays when the write is replanned: webhooks are then not asked again. */
+/**
+ * The values that the server assigns to the new object. They are kept when the write is replanned, so that webhooks
+ * need not be called again.
+ */
 interface Given {
   uid: string;
   creationTimestamp: string;
-  /** Made up for a generateName; '' before that. */
+  /** The name generated for a generateName; '' until then. */
   name: string;
 }
 
@@ -84,7 +87,7 @@ function begin(core: RegistryCore, view: StoreView, { asked, sent, object, isApp
   };
 }
 
-/** A copy of the sent object with the fields of the system, whatever the client sent in them. */
+/** Returns a copy of the sent object with the system fields set, whatever the client sent in them. */
 function prepare(
   core: RegistryCore,
   view: StoreView,
@@ -160,13 +163,13 @@ function nameFor(
   return given.name;
 }
 
-/** The status of a new object, as the strategies of Kubernetes set it. */
+/** Sets the status of a new object, as Kubernetes' strategies do. */
 function prepareStatus(kind: Kind, object: NamedObject & { status?: unknown }): void {
   if (isNamespaceKind(kind)) {
     prepareNamespace(object);
     return;
   }
-  // A node registers with its status in the same request.
+  // The sent status is dropped, except for a Node, which registers with its status in the same request.
   if (kind.custom !== undefined && kind.hasStatus) delete object.status;
   if (kind.custom !== undefined || !kind.hasStatus || (kind.group === '' && kind.resource === 'nodes')) return;
   if (isServiceKind(kind)) object.status = { loadBalancer: {} };

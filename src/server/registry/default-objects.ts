@@ -1,7 +1,8 @@
 /**
- * The objects that a release brings to every cluster (cluster-config/manifests): new clusters get it at once, older ones from the
- * first leader of the release. Roles and bindings that have less than the release gives them are completed, as Kubernetes does
- * (first-objects.ts). What its users may do without, a StorageClass, is given once; a record in the cluster says so.
+ * The default objects that a release provides to every cluster (cluster-config/manifests). New clusters get them at
+ * once, and older ones from the first leader that runs the release. Roles and bindings that lack some of the release's
+ * permissions are completed, as in Kubernetes (first-objects.ts). Optional objects, such as a StorageClass, are created
+ * only once; a record in the cluster tracks that.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { Definition } from '#src/api/custom/definition.ts';
@@ -20,13 +21,16 @@ import { applyFirstObjects } from './first-objects.ts';
 import { covers } from './rbac.ts';
 
 const RECORD = { namespace: 'kube-system', name: 'kontiki-first-objects' };
-/** Beside the names of what was given once. */
+/** The key in the record that holds the manifests' version, next to the names of the objects that were created once. */
 const RELEASE = 'manifests';
 
-/** Releases without the record gave this class to new clusters, and this role to all: so the role's age gives the cluster's. */
+/**
+ * Releases without the record created this class in new clusters, and this role in all clusters, so the role's age
+ * tells the cluster's age.
+ */
 const OLD_CLASS = 'StorageClass.local-path';
 const OLD_ROLE = 'system:certificates.k8s.io:kube-apiserver-client-approver';
-/** A new cluster has all of its first objects by then. */
+/** The time within which a new cluster has all its default objects. */
 const FOUNDING_MS = 60_000;
 
 const GIVEN_ONCE: ReadonlySet<string> = new Set([
@@ -40,19 +44,22 @@ const DEFINITIONS: ResourceRef = {
   version: 'v1',
   resource: 'customresourcedefinitions',
 };
-/** The definitions of a release have this annotation. */
+/** The annotation that marks the CRDs provided by a release. */
 const GIVEN_ANNOTATION = 'kontiki/given';
-/** A definition with this annotation was taken over by a chart. */
+/** The annotation that marks a CRD which a Helm chart has taken over. */
 const HELM_RELEASE = 'meta.helm.sh/release-name';
 
 export interface Manifests {
-  /** Objects that exist, as `isThere` reports by type and name, may be left out. */
+  /** Returns the default objects. Those that already exist, as `isThere` reports by type and name, may be left out. */
   read: (isThere?: (head: KubeObject) => Promise<boolean>) => Promise<KubeObject[]> | KubeObject[];
-  /** Another release with other manifests says something else. */
+  /** A version string that differs between releases with different manifests. */
   version: string;
 }
 
-/** An attempt to create it costs a hundred times as much, and a leader that has just taken over has other work. */
+/**
+ * Whether an object exists. Trying to create it would cost a hundred times as much, and a new leader has other work to
+ * do.
+ */
 export async function isThere(client: Client, { apiVersion = '', kind = '', metadata }: KubeObject): Promise<boolean> {
   const resource = kindServed(client, { apiVersion, kind });
   const { name = '', namespace } = metadata ?? {};
@@ -61,12 +68,14 @@ export async function isThere(client: Client, { apiVersion = '', kind = '', meta
     await client.get(resource, name, namespace === undefined ? {} : { namespace });
     return true;
   } catch {
-    return false; // The attempt to create it reports the error.
+    return false; // The attempt to create the object will report the error.
   }
 }
 
 const isGivenOnce = (object: KubeObject): boolean => GIVEN_ONCE.has(object.kind ?? '') && !isOwnDefinition(object);
-/** The kinds of the program itself: it cannot do without them, and each release brings its fields. */
+/**
+ * Whether an object is one of Kontiki's own CRDs. Kontiki cannot work without them, and each release adds its fields.
+ */
 const isOwnDefinition = (object: KubeObject): object is Definition =>
   object.kind === 'CustomResourceDefinition' && (object as Definition).spec.group === SETTINGS.group;
 const isCustom = ({ apiVersion = '', kind = '' }: KubeObject): boolean => kindOf(apiVersion, kind) === undefined;
@@ -74,13 +83,13 @@ const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject):
   kindOf(apiVersion, kind) ?? client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}.${metadata?.name}`;
 
-/** Returns how many objects were created. Faults: those of `applyFirstObjects`. */
+/** Creates the missing default objects, and returns how many were created. Faults: those of `applyFirstObjects`. */
 export async function giveManifests(
   client: Client,
   { manifests, isNewCluster }: { manifests: Manifests; isNewCluster: boolean },
   options: WriteOptions = {},
 ): Promise<number> {
-  // To compile the rules of definitions would cost a new cluster a good part of its start.
+  // Validation is skipped, because compiling the CRDs' rules would take a large part of a new cluster's startup time.
   const checked = { ...options, isChecked: true };
   const record = isNewCluster ? undefined : await readRecord(client);
   const isKnown = record?.data?.[RELEASE] === manifests.version;
@@ -101,7 +110,7 @@ export async function giveManifests(
     missing.filter((object) => !isCustom(object)),
     checked,
   );
-  // Their definitions have just been created, unless the user does without them or has others.
+  // Custom resources come second. Their CRDs have just been created, unless the user omits them or has others.
   const custom = missing.filter((object) => isCustom(object) && kindServed(client, object) !== undefined);
   const created = fixed + (await applyFirstObjects(client, custom, checked));
   if ((isKnown && custom.length === 0) || objects.length === 0) return created;
@@ -130,9 +139,10 @@ const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean 
   object.kind === 'CustomResourceDefinition' && groups.includes((object as Definition).spec.group);
 
 /**
- * Removes the built-in definitions of a group, and forgets that they and their classes were given: `giveManifests` then gives the class
- * again once a chart has brought its kind, and the definitions once the group is no longer omitted. Returns false while definitions of the
- * group are being deleted. Faults: MANIFEST_IN_USE if the group has objects of users, which would go with their definitions.
+ * Removes the built-in CRDs of a group, and removes them and their classes from the record of created objects.
+ * `giveManifests` then creates the class again once a chart has installed its kind, and the CRDs once the group is no
+ * longer omitted. Returns false while CRDs of the group are being deleted. Faults: MANIFEST_IN_USE if the group has
+ * user objects, which would be deleted with their CRDs.
  */
 export async function omitDefinitions(
   client: Client,
@@ -182,7 +192,7 @@ async function readRecord(client: Client): Promise<ConfigMap | undefined> {
   }
 }
 
-/** An object that was given and is missing was removed by a user. */
+/** Returns the objects that were already created once. If one of them is missing now, a user removed it. */
 async function givenBefore(client: Client, record: ConfigMap | undefined): Promise<Set<string>> {
   if (record !== undefined) return new Set(Object.keys(record.data ?? {}).filter((key) => key !== RELEASE));
   const role = await birthOf(client, {
@@ -209,8 +219,9 @@ async function birthOf(
 }
 
 /**
- * If there are two default classes, the newer one counts, so a class that a user has chosen stays the default. A cluster that has
- * definitions of a group from elsewhere, in any release, gets no others, which would be in the way of their next release.
+ * Whether the user has their own version of a default object. Of two default classes the newer one wins, so none is
+ * added if the user has chosen one. A cluster that has a group's CRDs from elsewhere, in any version, gets no others,
+ * because they would conflict with the next upgrade of those CRDs.
  */
 async function isReplaced(client: Client, object: KubeObject): Promise<boolean> {
   if (object.kind === 'CustomResourceDefinition') {
@@ -225,7 +236,7 @@ async function isReplaced(client: Client, object: KubeObject): Promise<boolean> 
   return items.some((one) => one.metadata.name !== object.metadata?.name && isDefaultClass(one));
 }
 
-/** Gives a definition the fields of this release, and takes none away: a leader of an earlier release may follow. */
+/** Adds this release's fields to a CRD. No field is removed, because a leader of an earlier release may follow. */
 async function completeDefinition(client: Client, wanted: Definition, options: WriteOptions): Promise<void> {
   const stored = await client.get<Definition>(DEFINITIONS, wanted.metadata.name ?? '');
   const versions = wanted.spec.versions.map((version) => {
@@ -251,10 +262,10 @@ type Access = KubeObject & Pick<ClusterRole, 'rules' | 'aggregationRule'> & Pick
 const isSame = (a: Subject, b: Subject): boolean =>
   a.kind === b.kind && a.name === b.name && (a.namespace ?? '') === (b.namespace ?? '');
 
-/** Undefined if it has everything. */
+/** Returns the role or binding with the missing rules and subjects added; undefined if none are missing. */
 function completed(stored: Access, wanted: Access): Access | undefined {
   if (stored.metadata?.annotations?.[AUTO_UPDATE] === 'false') return undefined;
-  // The rules of an aggregated role are gathered from its parts.
+  // The rules of an aggregated role come from the roles that it aggregates, so they are not added here.
   const rules =
     wanted.aggregationRule === undefined
       ? (wanted.rules ?? []).filter((rule) => !covers(stored.rules ?? [], rule))
@@ -269,9 +280,9 @@ function completed(stored: Access, wanted: Access): Access | undefined {
 }
 
 /**
- * Roles and bindings of a release, in clusters that have them already: missing permissions are added, and none is taken away. A
- * role with the annotation `rbac.authorization.kubernetes.io/autoupdate: "false"` is left to its owner. Source: Kubernetes 1.36
- * pkg/registry/rbac/reconciliation.
+ * Reconciles a release's roles and bindings in clusters that already have them: missing permissions are added, and none
+ * are removed. A role with the annotation `rbac.authorization.kubernetes.io/autoupdate: "false"` is left to its owner.
+ * Source: Kubernetes 1.36 pkg/registry/rbac/reconciliation.
  */
 async function completeRoles(client: Client, wanted: readonly KubeObject[], options: WriteOptions): Promise<void> {
   for (const one of wanted) {
@@ -284,7 +295,7 @@ async function completeRoles(client: Client, wanted: readonly KubeObject[], opti
       const next = completed(stored, one as Access);
       if (next !== undefined) await client.update(resource, next, options);
     } catch (error) {
-      if (!isApiError(error, 'NotFound')) throw error; // Removed in this moment: the next leader makes it again.
+      if (!isApiError(error, 'NotFound')) throw error; // The object was just deleted; the next leader recreates it.
     }
   }
 }

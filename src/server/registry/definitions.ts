@@ -19,12 +19,15 @@ import { objectRange } from './keys.ts';
 import type { NamedObject } from './raw.ts';
 import { forbidden } from './refusals.ts';
 
-/** The defaults of a definition, in place. It does nothing for other kinds. */
+/** Applies a CRD's defaults in place. Does nothing for other kinds. */
 export function fillDefinition(kind: Kind, object: NamedObject): void {
   if (isDefinitionKind(kind) && 'spec' in object) defaultDefinition(object as unknown as Definition);
 }
 
-/** Fills in defaults, in place, and validates. It does nothing for other kinds. `current` is undefined for a create. */
+/**
+ * Applies a CRD's defaults in place, and validates it. Does nothing for other kinds. `current` is undefined for a
+ * create.
+ */
 export function judgeDefinition(
   { kind, isChecked }: { kind: Kind; isChecked: boolean },
   object: NamedObject,
@@ -47,7 +50,7 @@ export function judgeDefinition(
   return causes.list;
 }
 
-/** Accepts the names of a definition whose spec is new, in place. It does nothing for other kinds. */
+/** Sets the accepted names of a CRD whose spec has changed, in place. Does nothing for other kinds. */
 export function acceptNames(
   { clock, view, kind, isChecked }: { clock: Clock; view: StoreView; kind: Kind; isChecked: boolean },
   object: NamedObject,
@@ -55,7 +58,8 @@ export function acceptNames(
 ): void {
   const definition = object as unknown as Definition;
   if (!isDefinitionKind(kind) || deepEqual((current as Definition | undefined)?.spec, definition.spec)) return;
-  // A release gives definitions only to groups that have none, and its own have different names.
+  // Built-in CRDs need no conflict check: a release adds them only to groups that have none, and their names differ
+  // from each other.
   const others = isChecked ? [] : takenNames(view, kind, definition);
   acceptDefinition(definition, others, formatTime(clock.wallMs()));
 }
@@ -70,7 +74,7 @@ function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenN
     listKind: known.listKind,
   }));
   const stored = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE }).items.flatMap(({ key, value }) => {
-    // The name of a definition ends with its group, so that those of other groups need not be decoded.
+    // A CRD's name ends with its group, so those of other groups need not be decoded.
     if (!key.endsWith(`.${group}`)) return [];
     const other = decodeValue(value) as unknown as Definition;
     const names = other.status?.acceptedNames;
@@ -87,7 +91,7 @@ export function markTerminating(kind: Kind, object: NamedObject, nowMs: number):
   if (isDefinitionKind(kind)) withTerminating(object as unknown as Definition, formatTime(nowMs));
 }
 
-/** @throws ApiError 403 while the definition of the kind is being deleted. */
+/** Rejects a create while the kind's CRD is being deleted. @throws ApiError 403. */
 export function requireOpenDefinition(kind: Kind, name: string): void {
   if (kind.custom?.terminating === true)
     throw forbidden(kind, name, 'create not allowed while custom resource definition is terminating');

@@ -1,4 +1,4 @@
-/** DELETE of a collection: lists what is selected and deletes it in lots. */
+/** DELETE of a collection: lists the selected objects and deletes them in batches. */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
@@ -12,14 +12,14 @@ import type { RegistryCore } from './core.ts';
 import { planDelete } from './delete.ts';
 import type { RawObject } from './raw.ts';
 
-/** Objects that one proposal of a deletecollection deletes. */
+/** The number of objects deleted in one proposal. */
 const DELETE_LOT_OBJECTS = 128;
 const DELETE_SLICE_BYTES = 256 * 1024;
 const DELETE_LOTS_AT_ONCE = 3;
 
 export interface Deleted {
   items: RawObject[];
-  /** Of the list that chose them. */
+  /** The revision of the list that selected the objects. */
   revision: number;
 }
 
@@ -32,7 +32,7 @@ export async function deleteCollection(
   const deleteLot = async (raws: readonly RawObject[]): Promise<RawObject[]> => {
     const lot = await metadataOf(core, raws);
     const planners = lot.map(({ namespace, name = '', uid }) =>
-      // The uid protects a new object of the same name.
+      // The uid precondition protects a new object with the same name.
       planDelete(core, {
         kind,
         namespace,
@@ -49,7 +49,7 @@ export async function deleteCollection(
     });
   };
   const deleted: RawObject[] = [];
-  // While one lot is committed, others are planned.
+  // Several batches run at once, so that others are planned while one is committed.
   for (let at = 0; at < found.items.length; at += DELETE_LOT_OBJECTS * DELETE_LOTS_AT_ONCE) {
     const lots = Array.from({ length: DELETE_LOTS_AT_ONCE }, (_, i) => {
       const from = at + i * DELETE_LOT_OBJECTS;

@@ -1,6 +1,6 @@
 /**
- * DELETE: removes an object that has no finalizers at once, and marks any other with the time at which it may go. Only Pods
- * have a grace period: their kubelet ends them and then deletes again with grace 0.
+ * DELETE: removes an object without finalizers at once, and marks any other with a deletionTimestamp. Only Pods have a
+ * grace period: their kubelet terminates them and then deletes them again with a grace period of 0.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { deepCopy, formatTime, withCondition } from '#src/api/object.ts';
@@ -35,8 +35,8 @@ const PRESERVED =
 export interface AskedDeletion extends Asked {
   readonly options: DeleteOptions;
   /**
-   * An eviction: this condition is added to the status of the Pod. Webhooks have seen the Eviction and are not called for the
-   * deletion (as in Kubernetes).
+   * For an eviction: the condition that is added to the Pod's status. Webhooks have already seen the Eviction and are
+   * not called for the deletion (as in Kubernetes).
    */
   readonly eviction?: Omit<PodCondition, 'lastTransitionTime'>;
 }
@@ -142,7 +142,7 @@ function checkPreconditions(request: AskedDeletion, current: NamedObject): void 
   }
 }
 
-/** The object with its deletion marks; undefined when the delete changes nothing. */
+/** Returns the object marked for deletion; undefined if the delete changes nothing. */
 function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject): NamedObject | undefined {
   const { kind, options } = request;
   const object = deepCopy(current);
@@ -172,13 +172,13 @@ function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject):
   return changedFinalizers || isFinished(kind, object) ? object : undefined;
 }
 
-/** The largest int32: 68 years. */
+/** The longest grace period: the largest int32, which is 68 years. */
 const GRACE_SECONDS_MAX = 2 ** 31 - 1;
 
 function graceOf(kind: Kind, object: NamedObject, options: DeleteOptions): number {
   if (kind.group !== '' || kind.resource !== 'pods') return 0;
   const pod = object as NamedObject & Pod & { status?: { phase?: string } };
-  // A Pod without a node has no kubelet that could end it.
+  // A Pod without a node has no kubelet that could terminate it.
   if ((pod.spec?.nodeName ?? '') === '') return 0;
   if (hasEnded(pod)) return 0;
   const asked = options.gracePeriodSeconds;
@@ -187,7 +187,9 @@ function graceOf(kind: Kind, object: NamedObject, options: DeleteOptions): numbe
   return seconds < 0 ? 1 : Math.min(Number(seconds), GRACE_SECONDS_MAX);
 }
 
-/** Kinds that are older than garbage collection: by default their deletion keeps the dependents (batch/v1, core/v1). */
+/**
+ * The kinds that predate garbage collection, whose deletion orphans their dependents by default (batch/v1, core/v1).
+ */
 const ORPHANING: ReadonlySet<string> = new Set(['batch/v1 Job', 'v1 ReplicationController']);
 
 function orphansByDefault(kind: Kind): boolean {

@@ -23,7 +23,7 @@ const NAMESPACES = fixedKind('', 'v1', 'namespaces');
 /** The label of a namespace whose claims may have `adminAccess` (KEP-5018). */
 const ADMIN_ACCESS = 'resource.kubernetes.io/admin-access';
 
-/** Validates only the changed fields, and nothing for other kinds. */
+/** Validates the changed fields of a resource.k8s.io object. Does nothing for other kinds. */
 export function judgeDevices(
   { view, kind }: { view: StoreView; kind: Kind },
   object: NamedObject,

@@ -22,13 +22,13 @@ export function encode(draft: Draft<Uses<'clock' | 'config' | 'lookups' | 'rando
   return draft.old === undefined ? planNew(draft) : planChanged(draft, draft.old);
 }
 
-/** The plan of a write that finds the object as it should be. */
+/** Returns the plan for a write that changes nothing. */
 export function planUnchanged(kind: Kind, object: NamedObject, warnings: string[]): Plan {
   const name = object.metadata.name ?? '';
   return { resource: kind, name, outcome: 'unchanged', object, conditions: [], operations: [], warnings };
 }
 
-/** @throws ApiError 409 when the name is taken. */
+/** Plans the write of a new object. @throws ApiError 409 if the name is taken. */
 function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
   const { kind, key, name, result, taken } = draft;
   if (taken !== undefined) {
@@ -37,7 +37,8 @@ function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
   }
   const allocation = isServiceKind(kind) ? allocateAddresses(draft, result, undefined) : undefined;
   const stored = convertToStored(kind, result);
-  // The JSON that the likeness holds is that of the stored object, unless a conversion or new addresses changed it since.
+  // The JSON in `likeness` is reused, since it equals the stored object's unless a conversion or new addresses have
+  // changed it.
   const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
   const put: Operation = { type: 'put', key, ...splitAroundRevision(stored, content) };
   const marker = isNamespaceKind(kind) ? [openMarker(name)] : [];
@@ -52,7 +53,10 @@ function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
   };
 }
 
-/** A custom resource is stored without a status; a reader finds the defaults of its schema there. */
+/**
+ * Returns the object as a reader will see it. A custom resource is stored without a status, where a reader finds the
+ * defaults of its schema.
+ */
 function asRead(kind: Kind, object: NamedObject): NamedObject {
   if (kind.custom === undefined) return object;
   const read = { ...object };
@@ -60,7 +64,7 @@ function asRead(kind: Kind, object: NamedObject): NamedObject {
   return read;
 }
 
-/** False for an update that leaves the object as it is. */
+/** Whether the update has to be written; false if it leaves the object unchanged. */
 function isWritten({ allocation, isSame, result, old }: Draft<unknown>): boolean {
   if (isSame !== true || (allocation?.operations.length ?? 0) > 0) return true;
   return !deepEqual(result.metadata.managedFields, old?.metadata.managedFields);
@@ -74,7 +78,8 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
   if (isFinished(kind, result)) {
     const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
     const group = isDefinitionKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
-    // An update answers with what it has made of the object, a delete with the object as it was, or a Pod with its marks.
+    // An update returns the object as it made it. A delete returns the object as it was, or for a Pod with its deletion
+    // marks.
     return {
       ...unchanged,
       outcome: 'removed',
@@ -104,7 +109,10 @@ function warningsOfChange({ kind, operation, result, ...draft }: Draft<unknown>,
   return [...draft.sentWarnings, ...own, ...draft.warnings];
 }
 
-/** Frees what the object holds as it is stored, not as this write would have left it. Its own delete comes first. */
+/**
+ * Returns the operations that remove an object, starting with its own delete. They release what the stored object
+ * holds, not what this write would have left.
+ */
 function removalOf({ core, view, kind, key, name }: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject): Operation[] {
   const operations: Operation[] = [{ type: 'delete', key }];
   if (isServiceKind(kind)) operations.push(...releaseAddresses(view, old));
@@ -112,7 +120,10 @@ function removalOf({ core, view, kind, key, name }: Draft<Uses<'clock' | 'lookup
   return [...operations, ...releaseQuota({ core, view }, kind, old, core.clock.wallMs())];
 }
 
-/** The object is deleted, has no finalizer and no grace left: the write that leaves it so removes it. */
+/**
+ * Whether an object is marked for deletion and has no finalizers and no grace period left. The write that leaves it in
+ * this state removes it.
+ */
 export function isFinished(kind: Kind, object: NamedObject): boolean {
   const { metadata } = object;
   if (metadata.deletionTimestamp === undefined) return false;

@@ -32,7 +32,10 @@ const EVICTED = { reason: 'EvictionByEvictionAPI', message: 'Eviction API: evict
 type BudgetObject = NamedObject & PodDisruptionBudget;
 type PodObject = NamedObject & Pod;
 
-/** @throws ApiError 429 when a budget does not allow it, 500 when several watch over one Pod (as in Kubernetes). */
+/**
+ * Plans an eviction. @throws ApiError 429 if a budget does not allow it, 500 if several budgets cover the Pod (as in
+ * Kubernetes).
+ */
 export function planEviction(core: RegistryCore, asked: Asked, sent: KubeObject): Planner {
   const { name, options } = asked;
   return (view) => {
@@ -70,7 +73,7 @@ function spared(core: RegistryCore, request: AskedDeletion, view: StoreView, pla
   return budget === undefined ? plan : spend(core, view, { plan, request, pod, ...budget });
 }
 
-/** The Pod has ended, has not started or is being deleted: its eviction disrupts nothing. */
+/** Whether a Pod has finished, has not started or is being deleted, so that its eviction disrupts nothing. */
 function ignoresBudgets(pod: PodObject): boolean {
   return !isActive(pod) || pod.status?.phase === 'Pending';
 }
@@ -110,7 +113,7 @@ function spend(core: RegistryCore, view: StoreView, at: Spending): Plan {
   if (!healthy && policy === 'AlwaysAllow') return plan;
   const counted = countDisruptions(budget, podsOf(core, view, request.kind, budget), (one) => scaleOf(core, view, one));
   const { currentHealthy, desiredHealthy, expectedPods, disruptionsAllowed } = counted;
-  // A Pod that is not ready can go when enough other Pods are healthy.
+  // A Pod that is not ready may be evicted if enough other Pods are healthy.
   if (!healthy && counted.failure === undefined && desiredHealthy > 0 && currentHealthy >= desiredHealthy) return plan;
   if (disruptionsAllowed === 0) throw refused(budget, desiredHealthy, currentHealthy);
   const nowMs = core.clock.wallMs();

@@ -7,15 +7,15 @@ import { Fault } from '#src/base/fault.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
 import { firstServiceIp, serviceIpAt } from './services.ts';
 
-/** default, kube-system, kube-public, kube-node-lease. */
+/** The namespaces that every cluster has. */
 export const FIRST_NAMESPACES: readonly string[] = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
 
-/** This many are created in one proposal: a new cluster waits for all of them. */
+/** The number of objects created in one proposal. They are batched because a new cluster waits for all of them. */
 const BATCH_OBJECTS = 10;
 
 /**
- * Creates the objects that are missing, in the given order: namespaces before the objects in them. Existing objects stay as they
- * are. Returns how many were created. Faults: MANIFEST_UNKNOWN_KIND; ApiError of the first refusal.
+ * Creates the missing objects in the given order, with namespaces before the objects in them. Existing objects are left
+ * unchanged. Returns how many were created. Faults: MANIFEST_UNKNOWN_KIND; the ApiError of the first rejection.
  */
 export async function applyFirstObjects(
   client: Client,
@@ -25,7 +25,7 @@ export async function applyFirstObjects(
   const writes = manifests.map((object) => ({ verb: 'create' as const, resource: servedKind(client, object), object }));
   let created = 0;
   while (writes.length > 0) {
-    // The objects after a namespace may belong to it.
+    // A Namespace is created on its own, because the objects after it may belong to it.
     const isNamespace = writes[0]?.object.kind === 'Namespace';
     const results = await client.batch(writes.splice(0, isNamespace ? 1 : BATCH_OBJECTS), options);
     for (const result of results) {
@@ -52,10 +52,13 @@ export function firstNamespaces(): KubeObject[] {
   return FIRST_NAMESPACES.map((name) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }));
 }
 
-/** The place in the Service range where kubeadm's clusters have it, and programs expect it. */
+/**
+ * The offset of the DNS Service's address in the Service range, the same as in kubeadm's clusters, which programs
+ * expect.
+ */
 const DNS_ADDRESS = 10;
 
-/** The Service kube-system/kube-dns, at whose address every node answers by itself. */
+/** Returns the Service kube-system/kube-dns, whose address every node serves locally. */
 function dnsService(clusterIP?: string): KubeObject {
   const service: KubeObject & { spec: unknown } = {
     apiVersion: 'v1',
@@ -88,17 +91,17 @@ export async function createDnsService(
   } catch (error) {
     if (isApiError(error, 'AlreadyExists')) return;
     if (!isApiError(error, 'Invalid')) throw error;
-    // In a cluster that is older than this Service, another one may have the address.
+    // In a cluster that predates this Service, another Service may already have the address, so any address is used.
     await client.create(services, dnsService(), options);
   }
 }
 
-/** The objects of every cluster that can be computed without asking one. */
+/** Returns the Services that every cluster has and that can be computed without querying it. */
 export function presumedServices(config: { serviceCidr: string; apiServerPort: number }): KubeObject[] {
   return [kubernetesService(config), dnsService(serviceIpAt(config.serviceCidr, DNS_ADDRESS))];
 }
 
-/** The Service default/kubernetes with the first address of the range; the nodes write its slices. */
+/** Returns the Service default/kubernetes, with the first address of the range. The nodes write its EndpointSlices. */
 export function kubernetesService(config: { serviceCidr: string; apiServerPort: number }): KubeObject {
   const service: KubeObject & { spec: unknown } = {
     apiVersion: 'v1',
@@ -126,7 +129,8 @@ export async function claimHealthCheckPorts(client: Client, options: WriteOption
     checked.map((object) => ({ verb: 'update', resource: services, object })),
     options,
   );
-  // If the Service has changed meanwhile, that update has allocated the port. Other refusals would only repeat themselves.
+  // If the Service has changed in the meantime, that update has allocated the port. Other 4xx errors would only recur,
+  // so they are ignored too.
   const failed = results.find((result) => !result.ok && !(isApiError(result.error) && result.error.status < 500));
   if (failed?.ok === false) throw failed.error;
 }

@@ -74,12 +74,12 @@ export const COMPONENTS: Readonly<Record<string, readonly FixedRule[]>> = {
       ].map((resource) => `${resource}/status`),
       ['update'],
     ),
-    // A Gateway with an address of its own has a Service, which leads to the proxies.
+    // A Gateway with its own address has a Service that routes to the proxies.
     rule('', ['services'], ['create', 'update', 'delete']),
     SLICES(['create', 'update', 'delete']),
     ...EVENTS,
   ],
-  /** It puts certificates into Secrets of any namespace. */
+  /** The certificate issuer writes certificates into Secrets in any namespace. */
   'system:ingress-certificates': [
     rule('', ['secrets'], ['get', 'create', 'update', 'delete']),
     rule('', ['configmaps'], ['get']),

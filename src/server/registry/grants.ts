@@ -1,9 +1,12 @@
-/** What allows a request, and its human-readable description. The words for roles and bindings are those of Kubernetes. */
+/**
+ * Describes the grant that allows a request in human-readable form. The wording for roles and bindings is that of
+ * Kubernetes.
+ */
 import type { PolicyRule } from '#src/api/objects/access.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Grant, RoleGrant } from './access-questions.ts';
 
-/** The answer to "why?", as it appears in `status.reason` of a SubjectAccessReview. */
+/** Returns why a request is allowed, as shown in `status.reason` of a SubjectAccessReview. */
 export function reasonOf(grant: Grant, { user, groups }: Identity): string {
   switch (grant.by) {
     case 'unlimited':
@@ -35,7 +38,7 @@ function bindingText({ binding: { name, namespace }, role, subject }: RoleGrant)
   return `${binding} of ${role.kind} "${role.name}" to ${subject.kind} "${subject.name}${home}"`;
 }
 
-/** A rule may name hundreds of resources, and a reason is one line. */
+/** The maximum number of names listed for a rule. A rule may name hundreds of resources, and a reason is one line. */
 const NAMES_MAX = 8;
 
 function ruleText({ verbs, resources = [], nonResourceURLs = [], resourceNames = [] }: PolicyRule): string {

@@ -17,7 +17,7 @@ const UNAUTHENTICATED = 'system:unauthenticated';
 const AUTHENTICATION = 'authentication.k8s.io';
 const SERVICE_ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
-/** @throws ApiError 403 for the first part that is not allowed. */
+/** Returns the impersonated identity. @throws ApiError 403 for the first part that the caller may not impersonate. */
 export function impersonate(rbac: Rbac, identity: Identity, as: Impersonated): Identity {
   const require = (resource: string, name: string, more: { group?: string; namespace?: string; key?: string } = {}) =>
     requireAllowed({

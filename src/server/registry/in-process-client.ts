@@ -55,7 +55,7 @@ export function inProcessClient(core: RegistryCore, verbs: Verbs): Client {
   };
 }
 
-/** Bytes of objects that are decoded before other work may run. */
+/** The number of bytes decoded before yielding to other work. */
 const DECODE_SLICE_BYTES = 1024 * 1024;
 
 async function decodeInSlices<T extends KubeObject>(
@@ -83,7 +83,8 @@ function objectWatch<T extends KubeObject>(
       if (waiting.length === 0) waiting.push(...((await raw.next()) ?? []));
       const event = waiting.shift();
       if (event === undefined) return undefined;
-      // Not in the line of lists: behind a hundred of them, the node's cache would fall out of the history.
+      // Yield directly instead of queueing with the lists: behind a hundred of them, the node's cache would fall out of
+      // the retained history.
       if (event.type !== 'BOOKMARK' && byteLengthOf(event.object.value) >= LARGE_BYTES)
         await new Promise<void>((resolve) => core.clock.soon(resolve));
       return objectEvent<T>(event, isLean);

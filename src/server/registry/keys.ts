@@ -13,31 +13,34 @@ export function objectKey(kind: Kind, namespace: string | undefined, name: strin
   return prefixOf(kind, kind.namespaced ? (namespace ?? '') : undefined) + name;
 }
 
-/** All keys below a slash: '0' is the code unit after '/'. */
+/**
+ * Returns the key range of a kind's objects. It covers all keys below the prefix's slash, because '0' is the code unit
+ * after '/'.
+ */
 export function objectRange(kind: Kind, namespace: string | undefined): { from: Key; to: Key } {
   const from = prefixOf(kind, kind.namespaced ? namespace : undefined);
   return { from, to: `${from.slice(0, -1)}0` };
 }
 
 /**
- * Exists while a namespace accepts new objects: every create in it has this key as a condition, and its deletion removes the
- * key.
+ * Returns the marker key that exists while a namespace accepts new objects. Every create in the namespace has this key
+ * as a condition, and deleting the namespace removes it.
  */
 export function openNamespaceKey(namespace: string): Key {
   return `/kontiki/open-namespaces/${namespace}`;
 }
 
-/** Exists while a Service owns this address. */
+/** Returns the marker key that exists while a Service owns this address. */
 export function serviceIpKey(ip: string): Key {
   return `/kontiki/service-ips/${ip}`;
 }
 
-/** Exists while a Service owns this node port. Each protocol has its own ports. */
+/** Returns the marker key that exists while a Service owns this node port. Each protocol has its own ports. */
 export function nodePortKey(protocol: string, port: number): Key {
   return `/kontiki/node-ports/${protocol.toLowerCase()}/${port}`;
 }
 
-/** Written with every definition of the group. It goes with the last of them. */
+/** Returns the key that is written with every CRD of the group, and deleted with the last one. */
 export function definitionNamesKey(group: string): Key {
   return `/kontiki/definition-names/${group}`;
 }
@@ -49,10 +52,10 @@ export function keyAfter(key: Key): Key {
 
 export const QUOTA_COUNTERS = '/kontiki/quota/';
 
-/** The counter for the usage of a resource, in the quota with this uid. */
+/** Returns the key of the counter for one resource's usage in the quota with this uid. */
 export function quotaCounterKey(namespace: string, uid: string, resource: string): Key {
   return `${QUOTA_COUNTERS}${namespace}/${uid}/${resource}`;
 }
 
-/** Stands in the place of a resource name: this counter holds the requests for a recount. */
+/** A pseudo resource name for the counter that holds the requests for a recount. */
 export const QUOTA_RECOUNT = 'recount';

@@ -2,15 +2,18 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { createTurnQueue } from '#src/base/turns.ts';
 
-/** One stage of a write of this size takes about a millisecond; of the largest objects, ten. */
+/**
+ * The size from which a write counts as large. One stage of such a write takes about a millisecond, and ten for the
+ * largest objects.
+ */
 export const LARGE_BYTES = 128 * 1024;
 
 /** The queue is bounded by the large requests that the API has admitted. */
 const waitForTurn = createTurnQueue(1);
 
 /**
- * Lets other work run between the stages of a large write; undefined, and so no wait, for others. Of all large writes, one goes on in
- * each turn of the event loop.
+ * Yields to other work between the stages of a large write; for other writes it returns undefined, so they do not wait.
+ * Only one large write proceeds per event-loop turn.
  */
 export function betweenStages(clock: Clock, bytes: number | undefined): Promise<void> | undefined {
   return bytes === undefined || bytes < LARGE_BYTES ? undefined : waitForTurn(clock);

@@ -18,7 +18,7 @@ function notSupported(value: string, supported: string[]): StatusCause {
   return { reason: 'FieldValueNotSupported', field: MATCH, message };
 }
 
-/** @throws ApiError 422 with all causes. */
+/** Validates the options of a list. @throws ApiError 422 with all causes. */
 export function checkListOptions(options: ListOptions): void {
   const match = options.resourceVersionMatch ?? '';
   const revision = options.resourceVersion ?? '';
@@ -37,7 +37,7 @@ export function checkListOptions(options: ListOptions): void {
   if (causes.length > 0) throw invalidListOptions(causes);
 }
 
-/** @throws ApiError 422 with all causes. */
+/** Validates the options of a watch. @throws ApiError 422 with all causes. */
 export function checkWatchOptions(options: WatchOptions): void {
   const match = options.resourceVersionMatch ?? '';
   const causes: StatusCause[] = [];

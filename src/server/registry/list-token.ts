@@ -3,7 +3,7 @@ import { utf8 } from './bytes.ts';
 import { badRequest } from './refusals.ts';
 
 interface ListToken {
-  /** The revision of the first page; -1: the newest (an inconsistent continuation). */
+  /** The revision of the first page, or -1 for the newest (an inconsistent continuation). */
   revision: number;
   /** The last key of the page, relative to the range, so that a token cannot lead out of it. */
   after: string;
@@ -16,7 +16,7 @@ export function encodeToken(token: ListToken): string {
   return btoa(bytes).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
 }
 
-/** @throws ApiError 400 when the token is not from this server. */
+/** Parses a continue token. @throws ApiError 400 if the token is not from this server. */
 export function decodeToken(encoded: string): ListToken {
   try {
     const text = atob(encoded.replaceAll('-', '+').replaceAll('_', '/'));
@@ -28,7 +28,7 @@ export function decodeToken(encoded: string): ListToken {
       if (known && Number.isSafeInteger(rv)) return { revision: rv as number, after: start.slice(0, -1) };
     }
   } catch {
-    // The code below refuses every token that cannot be read.
+    // The error below covers every token that cannot be parsed.
   }
   throw badRequest(
     'invalid continue token: continue key is not valid: it must be the metadata.continue of an earlier answer to the same list',

@@ -15,7 +15,10 @@ import { LARGE_BYTES } from './large-writes.ts';
 import { withManagedFields } from './metadata.ts';
 import type { NamedObject } from './raw.ts';
 
-/** The name given in the request, else the program in the user agent, else the last part of the user's name. */
+/**
+ * Returns the field manager's name: the one in the request, else the program in the user agent, else the last part of
+ * the user's name.
+ */
 export function managerOf(identity: Identity, fieldManager: string | undefined): string {
   if (fieldManager !== undefined && fieldManager !== '') return fieldManager;
   const program = identity.userAgent?.split('/')[0] ?? '';
@@ -33,19 +36,22 @@ export function writerOf(
   return { manager: managerOf(identity, fieldManager), subresource, time: formatTime(core.clock.wallMs()) };
 }
 
-/** Undefined for a custom resource, and for an object so large that its JSON takes long. */
+/**
+ * Returns the validation cache's fingerprint of a new object; undefined for a custom resource, or for an object too
+ * large to serialize quickly.
+ */
 export function likenessOfNew({ kind, result, bytes }: Draft<unknown>): Likeness | undefined {
   return kind.custom === undefined && bytes < LARGE_BYTES ? likenessOf(result) : undefined;
 }
 
-/** Finds out which fields the write changes. */
+/** Prepares the computation of which fields the write changes. */
 export function compareFields(draft: Draft<Uses<'alike' | 'clock'>>): void {
   const compute = draft.old === undefined ? managersOfNew(draft) : managersOfChanged(draft, draft.old);
   let known: { entries: Entries } | undefined;
   draft.managersOf = () => (known ??= { entries: compute() }).entries;
 }
 
-/** Writes down who manages them. */
+/** Writes the resulting managedFields into the object. */
 export function recordManagers(draft: Draft<unknown>): void {
   const { old, result, managersOf } = draft;
   if (old !== undefined) draft.isSame = saysTheSame(old, result);
@@ -58,7 +64,7 @@ function managersOfNew(draft: Draft<Uses<'alike' | 'clock'>>): () => Entries {
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply || (draft.isChecked === true && sentManagers !== undefined)) return () => sentManagers;
   const writer = writerOf(core, draft.identity, draft);
-  // A replanned write shows webhooks the same object.
+  // The creation time is used, so that a replanned write shows webhooks the same object.
   writer.time = result.metadata.creationTimestamp ?? writer.time;
   const likeness = likenessOfNew(draft);
   const known = likeness && core.alike.managedFields(kind, likeness, writer);
@@ -75,7 +81,7 @@ function managersOfChanged(draft: Draft<Uses<'clock'>>, old: NamedObject): () =>
   const { core, kind, result, sentManagers } = draft;
   if (draft.isApply) return () => sentManagers;
   const before = old.metadata.managedFields;
-  // A client may edit the entries themselves, or clear them.
+  // A client may edit the managedFields entries directly, or clear them.
   const isEdited = draft.subresource === '' && !deepEqual(sentManagers, before);
   const managedFields = (isEdited ? managedAsSent(sentManagers) : undefined) ?? before;
   if (saysTheSame(old, result)) return () => managedFields;
@@ -86,7 +92,10 @@ function managersOfChanged(draft: Draft<Uses<'clock'>>, old: NamedObject): () =>
 const METADATA: ReadonlySet<string> = new Set(['metadata']);
 const UNCOMPARED: ReadonlySet<string> = new Set(['resourceVersion', 'managedFields']);
 
-/** managedFields are left out: a write that changes nothing changes nobody's fields either. */
+/**
+ * Whether two versions are equal apart from resourceVersion and managedFields. A write that changes nothing does not
+ * change field ownership either.
+ */
 function saysTheSame(old: NamedObject, result: NamedObject): boolean {
   return equalBut(old, result, METADATA) && equalBut(old.metadata, result.metadata, UNCOMPARED);
 }

@@ -17,27 +17,24 @@ const SYSTEM_FIELDS = [
   'resourceVersion',
 ] as const;
 
-/** Kubernetes sets these after mutating admission. */
+/** The metadata fields that Kubernetes sets after mutating admission. */
 export const SET_AT_CREATION = ['uid', 'creationTimestamp', 'generation', 'resourceVersion'] as const;
 export type SystemField = (typeof SET_AT_CREATION)[number];
 
-/** Those that the body of a PUT leaves to the server. */
+/** Returns the system fields that the body of a PUT leaves to the server. */
 export const unsentOf = ({ metadata }: NamedObject): SystemField[] =>
   SET_AT_CREATION.filter((field) => !metadata?.[field]);
 
-/** The metadata after a write of a subresource. */
+/** Returns the metadata that results from writing a subresource. */
 export function partMetadata(kind: Kind, subresource: string, sent: Metadata, current: Metadata): Metadata {
-  // A status sent without finalizers does not mean that the object may go.
+  // A status that is sent without finalizers must not remove them.
   const parts = metadataPartsOf(kind, subresource).filter(
     (part) => part !== 'finalizers' || sent.finalizers !== undefined,
   );
   return { ...current, ...Object.fromEntries(parts.map((part) => [part, sent[part]])) };
 }
 
-/**
- * The object that was sent, with the fields of the system as they are stored, and without managedFields, which managers.ts
- * writes.
- */
+/** Returns the sent metadata with the stored system fields, and without managedFields, which managers.ts writes. */
 export function withSystemFields(sent: Metadata, kept: Metadata): Metadata {
   const metadata: Record<string, unknown> = {};
   // The order of the stored object is kept, so that an unchanged one has unchanged bytes.
@@ -54,7 +51,7 @@ export function withSystemFields(sent: Metadata, kept: Metadata): Metadata {
   return metadata as Metadata;
 }
 
-/** managedFields are the last member: raw.ts counts on it. */
+/** Sets managedFields as the last member of the metadata, which raw.ts relies on. */
 export function withManagedFields(
   { managedFields: _before, ...metadata }: Metadata,
   managedFields: Metadata['managedFields'],
@@ -62,7 +59,7 @@ export function withManagedFields(
   return managedFields === undefined || managedFields.length === 0 ? metadata : { ...metadata, managedFields };
 }
 
-/** metadata.generation counts the changes of what a user asks for. */
+/** Increments metadata.generation if the desired state has changed. */
 export function countGeneration(kind: Kind, updated: NamedObject, current: NamedObject): void {
   const before = current as unknown as Record<string, unknown>;
   const after = updated as unknown as Record<string, unknown>;
@@ -71,7 +68,10 @@ export function countGeneration(kind: Kind, updated: NamedObject, current: Named
   }
 }
 
-/** In a custom resource every field counts but the metadata, and the status where that is a subresource. */
+/**
+ * Returns the fields whose changes increment the generation. In a custom resource that is every field except the
+ * metadata, and except the status if it is a subresource.
+ */
 function generationFieldsOf(kind: Kind, before: object, after: object): readonly string[] {
   if (kind.custom === undefined) return kind.generationFields;
   const ignored = new Set(['apiVersion', 'kind', 'metadata', ...(kind.hasStatus ? ['status'] : [])]);

@@ -1,20 +1,20 @@
 /**
- * When the present namespace of a name began. A right in a namespace covers the history of this one only: what an earlier namespace
- * of the same name held belongs to other users.
+ * When the current namespace with a given name was created. A permission in a namespace covers only this namespace's
+ * history, because the contents of an earlier namespace with the same name belonged to other users.
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';
 
 export interface NamespaceLife {
-  /** The revision that created it. Every version of its objects has a later one. */
+  /** The revision that created the namespace. Every version of its objects has a later one. */
   revision: number;
-  /** Its creationTimestamp, which has whole seconds. */
+  /** The namespace's creationTimestamp, which has whole seconds. */
   createdMs: number;
-  /** The end of that second: what is older may be from its predecessor. */
+  /** The end of that second. Anything older may belong to an earlier namespace with the same name. */
   ownSinceMs: number;
 }
 
-/** A namespace that does not exist has no history. */
+/** The value for a namespace that does not exist, and so has no history. */
 const NONE: NamespaceLife = {
   revision: Number.MAX_SAFE_INTEGER,
   createdMs: Date.UTC(2200, 0),

@@ -11,14 +11,17 @@ import type { NamedObject } from './raw.ts';
 import { forbidden, notFound } from './refusals.ts';
 
 const NAMESPACE_KEY_PREFIX = '/registry/core/namespaces/';
-/** These cannot be deleted, as in the NamespaceLifecycle admission of Kubernetes. */
+/** The namespaces that cannot be deleted, as in Kubernetes' NamespaceLifecycle admission. */
 const PROTECTED = ['default', 'kube-system', 'kube-public'];
 
 export function isNamespaceKind(kind: Kind): boolean {
   return kind.group === '' && kind.resource === 'namespaces';
 }
 
-/** The condition of every create in a namespace. @throws ApiError 404 without it, 403 while it is being deleted. */
+/**
+ * Returns the condition for every create in a namespace. @throws ApiError 404 if the namespace does not exist, 403
+ * while it is being deleted.
+ */
 export function requireOpenNamespace(view: StoreView, kind: Kind, namespace: string, name: string): Condition {
   const key = openNamespaceKey(namespace);
   if (view.get(key) !== undefined) return { type: 'exists', key };
@@ -37,7 +40,10 @@ export function openMarker(namespace: string): Operation {
   return { type: 'put', key: openNamespaceKey(namespace), ...markerBytes({ namespace }) };
 }
 
-/** Works also when the marker is gone already, unlike `delete`. */
+/**
+ * Returns the operation that removes a namespace's marker. Unlike `delete`, it also works if the marker is already
+ * gone.
+ */
 export function closeMarker(namespace: string): Operation {
   const key = openNamespaceKey(namespace);
   return { type: 'deleteRange', from: key, to: `${key}\u0000`, limit: 1 };
@@ -58,7 +64,7 @@ export function prepareNamespace(object: NamedObject): void {
   };
 }
 
-/** @throws ApiError 403 for the namespaces that every cluster needs. */
+/** Rejects the deletion of a namespace that every cluster needs. @throws ApiError 403. */
 export function refuseProtected(kind: Kind, name: string): void {
   if (isNamespaceKind(kind) && PROTECTED.includes(name)) {
     throw forbidden(kind, name, 'this namespace may not be deleted');

@@ -1,15 +1,15 @@
 /**
- * The Node authorizer: what a node may do by being one. Most rules hold only for objects that are related to the node. What it may
- * change in them is the matter of admission/node-restriction.ts. Pure. Source: Kubernetes 1.36
- * plugin/pkg/auth/authorizer/node/node_authorizer.go.
+ * The Node authorizer: what a node may do just by being a node. Most rules apply only to objects that are related to
+ * the node. Which fields it may change in them is decided by admission/node-restriction.ts. Pure. Source: Kubernetes
+ * 1.36 plugin/pkg/auth/authorizer/node/node_authorizer.go.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
 import { LOADED_IMAGES } from '#src/api/well-known.ts';
 import { EVENTS, fits, READ, rule, WRITE, type FixedRule } from './fixed-rules.ts';
 
 /**
- * The subresource for the reduced lists of node-view.ts. It is a right of its own, so that an access review of whether a node may
- * list Pods, such as the dashboard's, is denied.
+ * The subresource for the reduced lists of node-view.ts. It is a separate permission, so that an access review of
+ * whether a node may list Pods, such as the dashboard's, is denied.
  */
 export const REDUCED = 'reduced';
 
@@ -34,7 +34,9 @@ type Condition = (node: string, question: NodeQuestion, isRelated: IsRelated) =>
 const related: Condition = (node, { resource: { resource }, namespace, name }, isRelated) =>
   name !== undefined && isRelated(node, { resource, namespace, name });
 const selected: Condition = (node, { verb, selectedNode }) => verb !== 'get' && selectedNode === node;
-/** The name of a new object is known only to admission. */
+/**
+ * Requires the node's own name. A create is allowed without one, because only admission knows the new object's name.
+ */
 const ownName: Condition = (node, { verb, name }) => name === node || (verb === 'create' && name === undefined);
 const ownLease: Condition = (node, question, isRelated) =>
   question.namespace === 'kube-node-lease' && ownName(node, question, isRelated);
@@ -72,22 +74,23 @@ const RULES: readonly (readonly [FixedRule, Condition?])[] = [
   [rule('certificates.k8s.io', ['certificatesigningrequests'], ['create', ...READ])],
   ...EVENTS.map((one) => [one] as const),
 
-  // The rest is beyond Kubernetes (docs/access.md lists it).
-  // kubeadm gives this one by a binding: the signing controller approves a node's request for its own certificate.
+  // The remaining rules go beyond Kubernetes (docs/access.md lists them).
+  // kubeadm grants this one through a binding: it makes the signing controller approve a node's request for its own
+  // certificate.
   [rule('certificates.k8s.io', ['certificatesigningrequests/selfnodeclient'], ['create'])],
-  // A node is its own kube-proxy, network plug-in and DNS server.
+  // A node acts as its own kube-proxy, network plugin and DNS server.
   [rule('', ['nodes', 'namespaces'], ['list', 'watch'])],
   [rule('discovery.k8s.io', ['endpointslices'], ['list', 'watch'])],
   [rule('networking.k8s.io', ['networkpolicies'], ['list', 'watch'])],
   [rule('', [`pods/${REDUCED}`, `persistentvolumes/${REDUCED}`], READ)],
   [rule('storage.k8s.io', [`volumeattachments/${REDUCED}`], ['get'])],
-  // It reports whether the directory of a volume is in use or gone.
+  // A node reports whether a volume's directory is in use or has been removed.
   [rule('', ['persistentvolumes'], ['patch']), related],
-  // It holds every image that was loaded into the cluster.
+  // A node keeps every image that was loaded into the cluster.
   [rule('', ['configmaps'], ['get']), loadedImages],
 ];
 
-/** The position of the first rule that allows it, from 1; undefined: none does. */
+/** Returns the position, starting at 1, of the first rule that allows the request; undefined if none does. */
 export function nodeRuleOf(
   node: string,
   question: NodeQuestion,

@@ -27,9 +27,12 @@ const PLACED: Record<string, ResourceRef> = {
   resourceslices: { group: 'resource.k8s.io', version: 'v1', resource: 'resourceslices' },
 };
 
-/** Enough to remember the Pods of 20,000 relations. Without one, the Pods of a namespace are searched. */
+/**
+ * The size of the cache of Pods that prove a relation, enough for 20,000 relations. Without a cached Pod, the
+ * namespace's Pods are searched.
+ */
 const WITNESS_BYTES_MAX = 16 * MIB;
-/** Pods that one step of a search takes from the store. */
+/** The number of Pods read from the store in one step of a search. */
 const SEARCH_STEP = 512;
 const SEARCH_STEP_BYTES = 1024 * 1024;
 
@@ -41,7 +44,10 @@ function kindOf(resource: ResourceRef): Kind {
 
 export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRelated {
   const pods = kindOf(PODS);
-  /** The key of the Pod that last showed a relation. It is read again each time, so a relation ends with its Pod. */
+  /**
+   * For each relation, the key of the Pod that last proved it. The Pod is read again each time, so a relation ends with
+   * its Pod.
+   */
   const witnesses = new BoundedCache<string, Key>({ bytesMax: WITNESS_BYTES_MAX });
 
   function find<T>(resource: ResourceRef, namespace: string | undefined, name: string): (NamedObject & T) | undefined {
@@ -50,7 +56,9 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
     return value && (decoded.peek(kind, value) as NamedObject & T);
   }
 
-  /** Whether the node runs a Pod for which `uses` holds. Mirror Pods do not count, since the node makes them itself. */
+  /**
+   * Whether the node runs a Pod for which `uses` is true. Mirror Pods do not count, since the node creates them itself.
+   */
   function runs(
     node: string,
     { relation, namespace }: { relation: string; namespace?: string | undefined },
@@ -98,7 +106,10 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
     );
   }
 
-  /** A claim may name any volume; only the volume says whose it is. */
+  /**
+   * Returns the volumes of a Pod's claims. A claim may name any volume, so the volume's own claimRef must confirm the
+   * binding.
+   */
   function volumesOf(pod: Pod): PersistentVolume[] {
     const { namespace } = pod.metadata;
     return claimsOf(pod).flatMap((claim) => {
@@ -142,17 +153,21 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
 }
 
 interface Named {
-  /** Absent: that of the object itself. */
+  /** The namespace; by default that of the referring object. */
   namespace?: string;
   name: string;
 }
 
-/** The Secrets in `controllerPublishSecretRef` and the like are for the leader. */
+/**
+ * The patterns of fields that name a Secret or ConfigMap. Secrets in `controllerPublishSecretRef` and the like are
+ * excluded, since only the leader uses them.
+ */
 const FIELDS: Record<string, RegExp> = { secrets: /^(?!controller).*secret/i, configmaps: /configMap/i };
 
 /**
- * The objects of this resource that a Pod or a volume names. Found by the names of the fields, since each kind of volume has its
- * own way to name a Secret, and all say so: `secretName`, `secretRef`, `imagePullSecrets`, `configMapKeyRef`. Pure.
+ * Returns the objects of this resource that a Pod or a volume refers to. They are found by field name, since each
+ * volume type refers to a Secret in its own way, but always with a telling name: `secretName`, `secretRef`,
+ * `imagePullSecrets`, `configMapKeyRef`. Pure.
  */
 export function namedIn(object: unknown, resource: string): Named[] {
   const field = FIELDS[resource];

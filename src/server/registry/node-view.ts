@@ -1,6 +1,7 @@
 /**
- * What a node gets where it may not read everything: its own Pods whole and of other Pods what packet rules and names need, and the
- * volumes that are its directories. The right to these reduced lists is a rule of node-authorizer.ts.
+ * The reduced view that a node gets of objects it may not read in full: its own Pods completely, only the fields of
+ * other Pods that packet rules and DNS need, and the volumes whose directories are on the node. Permission for these
+ * reduced lists is a rule in node-authorizer.ts.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { networkPodOf } from '#src/api/network-pod.ts';
@@ -18,16 +19,21 @@ import { readList, readObject } from './read.ts';
 import type { Verbs } from './verbs.ts';
 import type { RawWatch, RawWatchEvent } from './watch.ts';
 
-/** Pods as others may see them, by their stored version: all watches share them, and their frames. */
+/**
+ * The reduced form of each Pod, keyed by stored version. All watches share these objects, and so their encoded frames.
+ */
 const reduced = new WeakMap<Value, RawObject>();
-/** What they show, without the revision, which differs with every change. */
+/** The JSON of each reduced Pod without its revision, which differs with every change. */
 const shownTexts = new WeakMap<RawObject, string>();
 
 export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Verbs {
   const mayReduced = (resource: Kind, verb: string): boolean =>
     isAllowed({ identity: verbs.identity, verb, resource, subresource: REDUCED, rbac: core.rbac });
 
-  /** The authorizer reads relations from the local state, which may not have a new Pod yet: a refusal needs a confirmed one. */
+  /**
+   * Retries a denied action against a confirmed state, because the authorizer reads relations from the local state,
+   * which may not have a new Pod yet.
+   */
   const confirmed = <T>(act: () => Promise<T>): Promise<T> =>
     unlessRefused(act, async () => {
       await viewOf(core, { type: 'linearizable' });
@@ -40,10 +46,11 @@ export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Ve
       unlessRefused(
         () => confirmed(() => verbs.get(kind, place)),
         async (refusal) => {
-          // A kubelet waits for an attachment that does not exist yet, and must distinguish that from a refusal.
+          // A missing attachment is reported as NotFound, because a kubelet waiting for it must distinguish that from a
+          // denial.
           if (!mayReduced(kind, 'get')) throw refusal;
           await readObject(core, kind, place);
-          // It exists, and may have been created since the refusal.
+          // The object exists, and may have been created since the denial, so the read is tried again.
           return await verbs.get(kind, place);
         },
       ),
@@ -76,7 +83,7 @@ async function unlessRefused<T>(act: () => Promise<T>, otherwise: (refusal: NotP
   }
 }
 
-/** A Pod or a volume as the node may see it; undefined: not at all. */
+/** Returns a Pod or a volume as the node may see it; undefined if the node may not see it at all. */
 function shownTo(kind: Kind, node: string, raw: RawObject): RawObject | undefined {
   if (kind.resource === 'pods') return (raw.object(true) as Pod).spec?.nodeName === node ? raw : reducedPod(kind, raw);
   return (raw.object(true) as PersistentVolume).spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node
@@ -95,7 +102,7 @@ function reducedPod(kind: Kind, raw: RawObject): RawObject {
   return made;
 }
 
-/** Nothing has changed that the node may see: most changes of a Pod are in its status. */
+/** Whether nothing that the node may see has changed. Most changes to a Pod are in its status. */
 function isSame(object: RawObject, before: RawObject | undefined): boolean {
   const now = shownTexts.get(object);
   const then = before && shownTexts.get(before);

@@ -1,4 +1,4 @@
-/** The servers outside of the cluster that know users and permissions: an OpenID issuer, and webhooks. */
+/** External authentication and authorization: an OpenID issuer, and webhooks. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -41,8 +41,8 @@ export function createOutside(
 const ANSWERS_MAX = 4096;
 
 /**
- * The webhook token authenticator: a server outside of the cluster that is asked for the owner of a token that nobody here knows, by a
- * TokenReview. Source: Kubernetes 1.36 apiserver/plugin/pkg/authenticator/token/webhook.
+ * The webhook token authenticator: sends a TokenReview to an external server for any token that no local authenticator
+ * recognizes. Source: Kubernetes 1.36 apiserver/plugin/pkg/authenticator/token/webhook.
  */
 function createTokenWebhook(
   { server, cacheSeconds }: TokenWebhookSettings,
@@ -61,7 +61,7 @@ function createTokenWebhook(
       known.set(key, judgement, clock.monotonicMs() + cacheSeconds * 1000);
       return judgement;
     } catch (error) {
-      // The error of the request does not contain the token.
+      // The error is safe to log, since it does not contain the token.
       log.warn(
         'the webhook for tokens does not answer; a token that only it knows is refused',
         {
@@ -81,7 +81,7 @@ function judgementOf(status: Record<string, unknown>, wanted: readonly string[])
   const { username, uid, groups = [], extra } = (user ?? {}) as Record<string, unknown>;
   if (typeof username !== 'string' || username === '' || !isTexts(groups))
     return refusedToken('the webhook for tokens names no user');
-  // A webhook that knows no audiences answers for the API itself.
+  // If the webhook returns no audiences, the token counts as valid for the API's own.
   const held = isTexts(audiences) && audiences.length > 0 ? audiences : API_AUDIENCES;
   const common = wanted.filter((one) => held.includes(one));
   if (common.length === 0) return refusedToken('the token is for another audience');

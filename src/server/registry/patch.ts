@@ -1,4 +1,4 @@
-/** PUT and PATCH: the draft of a change, from the stored object and the wanted one. */
+/** PUT and PATCH: builds the draft of an update from the stored object and the desired one. */
 import { writeAlways } from '#src/api/always-written.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
@@ -21,21 +21,25 @@ import { objectOf, type NamedObject } from './raw.ts';
 import { badRequest, conflict, MODIFIED, notFound } from './refusals.ts';
 import { planWrite } from './write.ts';
 
-/** How the stored object becomes the wanted one. */
+/** Describes how an update turns the stored object into the desired one. */
 export interface Change {
   /**
-   * Returns the wanted object. It does not change the current one, but may share parts with it. A PUT ignores the current one.
+   * Returns the desired object. It does not modify the current one, but may share parts with it. A PUT ignores the
+   * current one.
    */
   produce: (current: NamedObject, view: StoreView) => { object: NamedObject; warnings: string[] };
   /** The plan of a create, for kinds that a PUT may create. */
   createInstead?: Planner;
-  /** Server-side apply: the produced object carries its managedFields already. */
+  /** Set for a server-side apply, whose produced object already has its managedFields. */
   isApply?: boolean;
-  /** A PUT must name a resourceVersion for some kinds; a patch never needs one, since it is applied to the newest state. */
+  /**
+   * Set for a PUT, which must name a resourceVersion for some kinds. A patch never needs one, since it is applied to
+   * the newest state.
+   */
   isPut?: boolean;
   /**
-   * The version that the caller has read and waited with. The plan rests on it, so that a change in between makes the write start
-   * again instead of conflicting with it.
+   * The version that the caller read before it waited. The plan is based on it, so that a change in between restarts
+   * the write instead of causing a conflict.
    */
   from?: Value;
 }
@@ -52,7 +56,8 @@ const SUBRESOURCE_FIELDS: Record<string, string[]> = {
 };
 
 /**
- * PUT and PATCH: starts a draft from the stored object and the wanted one, and keeps the fields that the caller may not change.
+ * Plans a PUT or PATCH: starts a draft from the stored object and the desired one, and keeps the fields that the caller
+ * may not change.
  */
 export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Planner {
   const { kind, namespace, name, identity, options } = asked;
@@ -64,7 +69,8 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
       throw notFound(kind, name);
     }
     const old = objectOf(kind, value);
-    // An object that an earlier release stored may lack them, which must not count as a change.
+    // An object stored by an earlier release may lack the fields that are always written, and adding them must not
+    // count as a change.
     if (kind.custom === undefined) writeAlways(kind.typeName, old);
     requireOwnBoundPod(kind, identity, old);
     const bytes = Math.max(byteLengthOf(value), options.bodyBytes ?? 0);
@@ -137,7 +143,7 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
     throw badRequest(text);
   }
   if ((meta.uid ?? '') !== '' && meta.uid !== current.metadata.uid) {
-    // Controllers that adopt an object with a patch recognize another one of the same name by this 422.
+    // Controllers that adopt an object with a patch rely on this 422 to detect a different object with the same name.
     if (!isPut && asked.subresource !== 'scale' && isFromOutside(asked)) {
       const causes = new Causes();
       causes.immutable('metadata.uid', meta.uid);
@@ -162,7 +168,7 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
   if (revision !== current.metadata.resourceVersion) throw conflict(kind, name, MODIFIED);
 }
 
-/** Only a delete starts a deletion. */
+/** Rejects an update that sets the deletion fields, because only a delete may start a deletion. */
 function refuseDeletionMarks({ kind, name }: Asked, { metadata }: NamedObject, current: NamedObject): void {
   if (current.metadata.deletionTimestamp !== undefined) return;
   const causes = new Causes();

@@ -1,4 +1,4 @@
-/** Rules for paths that are no resources. They come from roles and from the fixed rules. */
+/** Rules for non-resource paths. They come from roles and from the built-in rules. */
 import { findKind } from '#src/api/kinds.ts';
 import type { Reader } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -13,7 +13,7 @@ export interface PathQuestion {
   path: string;
 }
 
-/** Returns true if the roles that every cluster starts with have been written. */
+/** Whether the default roles that every cluster starts with have been written. */
 export function hasFirstRoles(reader: Reader): boolean {
   const kind = findKind({ group: 'rbac.authorization.k8s.io', version: 'v1', resource: 'clusterroles' });
   return kind !== undefined && reader.local().get(objectKey(kind, undefined, FIRST_ROLE)) !== undefined;

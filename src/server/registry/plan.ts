@@ -1,4 +1,4 @@
-/** A write in between its two public forms: requested as `Write`, applied as `Transaction`. */
+/** The intermediate forms of a write, between the requested `Write` and the applied `Transaction`. */
 import type { Kind } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
@@ -9,11 +9,11 @@ import type { NamedObject } from './raw.ts';
 export interface Place {
   namespace?: string | undefined;
   name: string;
-  /** '' or absent: the object itself. */
+  /** The subresource; '' or absent for the object itself. */
   subresource?: string | undefined;
 }
 
-/** A write without its content. It is the same object whenever the write is replanned. */
+/** A write request without its content. It stays the same object when the write is replanned. */
 export interface Asked extends Place {
   readonly kind: Kind;
   readonly identity: Identity;
@@ -23,27 +23,27 @@ export interface Asked extends Place {
 export interface WriteAnswer {
   /** The object as written, or as it was before its removal. */
   object: NamedObject;
-  /** The stored bytes, built at first use; undefined when nothing was written, or when they are in another version. */
+  /** The stored bytes, built on first use; undefined if nothing was written, or if they are in another API version. */
   readonly bytes?: Uint8Array | undefined;
-  /** The change of the object. */
+  /** What happened to the object. */
   outcome: 'created' | 'updated' | 'unchanged' | 'removed';
   /** Texts for `Warning` headers. */
   warnings: string[];
 }
 
 /**
- * The transaction of a write, whose first operation is that on the object itself, and what its caller is answered when it is applied.
- * `object` does not yet have its new resourceVersion; an unchanged or removed object has the old one. Without operations nothing is
- * written.
+ * The transaction of a write, whose first operation is the one on the object itself, together with the result to return
+ * once it is applied. `object` does not have its new resourceVersion yet; an unchanged or removed object has the old
+ * one. A plan without operations writes nothing.
  */
 export interface Plan extends Transaction, Omit<WriteAnswer, 'bytes'> {
   resource: ResourceRef;
   name: string;
-  /** It marks the object as being deleted. */
+  /** Whether the write marks the object as being deleted. */
   isDeletion?: boolean;
-  /** The length of the object that it removes, which the store copies for watches. */
+  /** The size of the removed object, which the store copies for watches. */
   removedBytes?: number;
 }
 
-/** Makes the plan of one write from a state of the store. @throws ApiError for a refusal. */
+/** Makes the plan of one write from a state of the store. @throws ApiError if the write is rejected. */
 export type Planner = (view: StoreView) => Plan | Promise<Plan>;

@@ -1,4 +1,4 @@
-/** The way from a `Write` to the plan of its transaction: permission, verb and subresource decide which one. */
+/** Selects the planner for a `Write` by its verb and subresource, after checking the permission. */
 import type { Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PODS } from '#src/api/resources.ts';
@@ -17,7 +17,7 @@ import { planScale, scaleOf } from './scale.ts';
 import { requireKind, requireVerb } from './served-kinds.ts';
 import { type Creating, planApply, planCreateInstead, requireSameName } from './server-side-apply.ts';
 
-/** @throws ApiError 403 when the identity has no permission. */
+/** Checks a permission. @throws ApiError 403 if the identity does not have it. */
 export type RequirePermission = (
   kind: Kind,
   verb: string,
@@ -29,7 +29,7 @@ export type RequirePermission = (
   },
 ) => void;
 
-/** Checks the permission and says how the write is planned. @throws ApiError. */
+/** Checks the permission for a write, and returns its planner. @throws ApiError. */
 export type PlannerOf = (write: Write, options: WriteOptions) => Planner;
 
 export function plannerOf(core: RegistryCore, identity: Identity, require: RequirePermission): PlannerOf {
@@ -37,7 +37,7 @@ export function plannerOf(core: RegistryCore, identity: Identity, require: Requi
     const kind = requireKind(core, 'resource' in write ? write.resource : PODS);
     const { namespace, name, subresource } = placeOf(write);
     const asked: Asked = { kind, namespace, name, subresource, identity, options };
-    // Only objects have verbs of their own; a subresource was found before.
+    // The kind's verbs are checked only for the object itself; a subresource was already resolved earlier.
     if (subresource === '') requireVerb(kind, write.verb as 'create' | 'update' | 'patch' | 'delete');
     require(kind, write.verb === 'bind' || write.verb === 'evict' ? 'create' : write.verb, asked);
     const creating: Creating = (planner) => (view) => {
@@ -46,7 +46,7 @@ export function plannerOf(core: RegistryCore, identity: Identity, require: Requi
     };
     switch (write.verb) {
       case 'create':
-        // A kind without `get` is answered and never stored.
+        // A kind without `get`, such as a review, is only answered and never stored.
         requireVerb(kind, 'get');
         return planCreate(core, asked, write.object);
       case 'update':
@@ -63,7 +63,7 @@ export function plannerOf(core: RegistryCore, identity: Identity, require: Requi
   };
 }
 
-/** A new object may get its name later: '' until then. */
+/** Returns the target of a write. The name of a new object is '' here, since it may be generated later. */
 function placeOf(write: Write): Place & { subresource: string } {
   switch (write.verb) {
     case 'create':
@@ -87,8 +87,8 @@ function placeOf(write: Write): Place & { subresource: string } {
 function planPut(core: RegistryCore, asked: Asked, object: KubeObject, creating: Creating): Planner {
   const { kind, name, subresource } = asked;
   const wanted = { ...object, metadata: { ...object.metadata } } as NamedObject;
-  // This check comes before the lookup: a body with another name is refused as such, even if the object of the URL does not
-  // exist.
+  // This check precedes the lookup, so that a body with a different name is rejected as such, even if the object in the
+  // URL does not exist.
   requireSameName(wanted.metadata.name ?? '', name);
   if (subresource === 'scale') return planScale(core, asked, () => ({ object, warnings: [] }), {});
   const mayCreate = subresource === '' && kind.allowCreateOnUpdate && (wanted.metadata.resourceVersion ?? '') === '';

@@ -11,10 +11,13 @@ import type { ExpressionWarning, ValidatingAdmissionPolicy, Variable } from '#sr
 import type { NamedObject } from './raw.ts';
 import type { ServedKinds } from './served-kinds.ts';
 
-/** Kinds that are checked for one policy, as in Kubernetes. */
+/** The maximum number of kinds checked for one policy, as in Kubernetes. */
 const KINDS_MAX = 10;
 
-/** Scalars with one type in CEL. Others have another type there, or several: only evaluation can check them. */
+/**
+ * The scalars that have a single type in CEL. Others have a different type there, or several, so only evaluation can
+ * check them.
+ */
 const SCALARS: Record<string, CelType> = {
   string: 'string',
   boolean: 'bool',
@@ -84,7 +87,7 @@ function checkedKinds(
   return [...found].slice(0, KINDS_MAX);
 }
 
-/** A variable may use the variables before it. */
+/** Returns the type of `variables`. Each variable may use those declared before it. */
 function typeOfVariables(variables: readonly Variable[], known: Readonly<Record<string, CelType>>): ObjectType {
   const fields = new Map<string, { type: CelType; property: string }>();
   const type = { typeName: 'kubernetes.variables', fields };

@@ -1,11 +1,17 @@
-/** Keeps the compiled expressions of webhooks and policies, with the names that they may use and the types that they return. */
+/**
+ * Caches the compiled CEL expressions of webhooks and policies, with the variables that they may use and the types that
+ * they return.
+ */
 import { compile, compiledBytes, type CelType, type Compiled } from '#src/api/cel/cel.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
-/** Memory for compiled expressions; others are compiled again at each use. One expression may have 100,000 characters. */
+/**
+ * The size of the cache of compiled expressions; any others are compiled again on each use. One expression may have
+ * 100,000 characters.
+ */
 export const PROGRAMS_BYTES_MAX = 64 * MIB;
 
-/** Names that every expression may use; `params` and `variables` exist only in policies. */
+/** The variables that every expression may use; `params` and `variables` exist only in policies. */
 const VARIABLES: Record<string, CelType> = Object.fromEntries(
   ['object', 'oldObject', 'request', 'params', 'namespaceObject', 'authorizer', 'variables'].map((name) => [
     name,
@@ -29,7 +35,7 @@ function isMutatingStruct(name: string): boolean {
   return name === 'JSONPatch' || name === 'Object' || name.startsWith('Object.');
 }
 
-/** The registry has one of these for all its writes. */
+/** The cache of compiled expressions. The registry has one for all its writes. */
 export class Programs {
   readonly #compiled = new BoundedCache<string, Compiled>({ bytesMax: PROGRAMS_BYTES_MAX, entriesMax: 8192 });
 

@@ -1,7 +1,7 @@
 /**
- * The first binding of a waiting Pod, without decoding the Pod. A binding always changes the same few places of the stored
- * JSON. The text for these places is taken from a binding that went the ordinary way, and is used only if it reproduces that
- * plan byte for byte. A Pod with anything special goes the ordinary way.
+ * A fast path that binds a pending Pod without decoding it. A binding always changes the same few positions in the
+ * stored JSON. The text for those positions is learned from a binding that took the normal path, and is used only if it
+ * reproduces that plan byte for byte. A Pod with anything unusual takes the normal path.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -13,11 +13,11 @@ import { objectOf, type NamedObject } from './raw.ts';
 
 const { indexOf, lastIndexOf } = Buffer.prototype;
 
-/** A key is between plain quotes, which no JSON string contains. */
+/** Byte patterns to search for. A key is enclosed in unescaped quotes, which cannot occur inside a JSON string. */
 const BOOKS = utf8(',"managedFields":[');
 const BOOK = utf8('{"manager":"');
 const BOOK_FIELDS = utf8('"fieldsType":');
-/** The last entry in managedFields has fields and belongs to no subresource. */
+/** The end of managedFields when its last entry has fields and belongs to no subresource. */
 const BOOKS_END = utf8('}}}]');
 const UID = utf8(',"uid":');
 const LABELS = utf8(',"labels":{"');
@@ -29,11 +29,11 @@ const STATUS_TEXT = '{"phase":"Pending","qosClass":"';
 const STATUS = utf8(`},"status":${STATUS_TEXT}`);
 const QUOTE = 0x22;
 /**
- * Each of these can forbid the binding or change its result, even where a field manager owns a node name that the Pod does not
- * have.
+ * Keys that force the normal path. Each of them can forbid the binding or change its result, including a field manager
+ * that owns a node name which the Pod does not have.
  */
 const LEFT_TO_OTHERS = ['"deletionTimestamp":', 'nodeName":', '"schedulingGates":', '"f:status":'].map(utf8);
-/** The part of an entry in managedFields before its fields. Clients may choose long names for managers. */
+/** The maximum length of a managedFields entry before its fields. Clients may choose long manager names. */
 const HEAD_OF_BOOK_MAX = 512;
 const HEAD_OF_BOOK = /^\{"manager":"([ !#-[\]-~]*)","operation":"(Apply|Update)","apiVersion":"v1","time":"([^"]*)",$/;
 
@@ -50,7 +50,7 @@ export interface QuickBinding {
   readonly time: string;
 }
 
-/** The places in the stored bytes that a binding changes. */
+/** The offsets in the stored bytes at which a binding changes the Pod. */
 interface Places {
   readonly labelsEnd: number;
   readonly booksEnd: number;
@@ -65,15 +65,18 @@ interface Texts {
   readonly status: readonly string[];
 }
 
-/** Managers whose texts are remembered; they are schedulers. */
+/** The maximum number of field managers (schedulers) whose texts are cached. */
 const MANAGERS_MAX = 32;
 
 export class QuickBindings {
-  /** Texts by manager and by the names of the labels, which managedFields list. */
+  /** The texts, keyed by manager and by the names of the labels, which managedFields lists. */
   readonly #texts = new BoundedCache<string, Texts>({ bytesMax: 4 * MIB, entriesMax: MANAGERS_MAX });
   #newest: { texts: Texts; time: string; book: Uint8Array; status: Uint8Array } | undefined;
 
-  /** Undefined: the binding must be planned as an update, from which `learn` then takes the texts. */
+  /**
+   * Plans a binding on the fast path. Returns undefined if it must be planned as a normal update, from which `learn`
+   * then takes the texts.
+   */
   plan(kind: Kind, pod: Value, binding: QuickBinding): Plan | undefined {
     const texts = this.#texts.get(writerKey(binding));
     const places = texts && placesIn(pod, binding);
@@ -86,7 +89,7 @@ export class QuickBindings {
       resource: kind,
       name,
       outcome: 'updated',
-      /** Decoded at first use: a scheduler that binds hundreds of Pods reads none. */
+      /** The object is decoded on first use, since a scheduler that binds hundreds of Pods reads none of them. */
       get object() {
         object ??= objectOf(kind, { ...pod, bytes: joined([head, tail]) });
         return object;
@@ -97,7 +100,7 @@ export class QuickBindings {
     };
   }
 
-  /** `plan` is the result of the ordinary way for this Pod. */
+  /** Learns the texts from the plan that the normal path produced for this Pod. */
   learn(pod: Value, binding: QuickBinding, { object, operations }: Plan): void {
     const places = placesIn(pod, binding);
     const [put, ...more] = operations;
@@ -114,7 +117,8 @@ export class QuickBindings {
       book: `,${JSON.stringify(book)}`.split(binding.time),
       status: text.slice(before.length, -1).split(binding.time),
     };
-    // If a second has passed in between, the texts contain another time, and all later bindings would get it.
+    // If the clock moved to the next second in between, the texts contain a different time, which all later bindings
+    // would inherit.
     if (texts.book.length !== 2 || texts.status.length !== 2) return;
     const tail = this.#join(pod, binding, places, texts);
     if (tail.length !== put.tail.length || indexOf.call(tail, put.tail) !== 0) return;
@@ -140,7 +144,10 @@ export class QuickBindings {
   }
 }
 
-/** Undefined: the Pod has anything special, or its bytes have another form than we write. */
+/**
+ * Finds the offsets to change; undefined if the Pod has anything unusual, or its bytes are not in the form that we
+ * write.
+ */
 function placesIn(
   { bytes, revisionAt, revisionLength }: Value,
   { uid, labels, manager, time }: QuickBinding,
@@ -151,7 +158,7 @@ function placesIn(
   const booksEnd = metadataEnd - 1;
   if (indexOf.call(bytes.subarray(metadataEnd - BOOKS_END.length, metadataEnd), BOOKS_END) !== 0) return undefined;
   const specEnd = lastIndexOf.call(bytes, STATUS);
-  // The status ends with the class.
+  // The status must end with its qosClass.
   const statusEnd = bytes.length - 2;
   if (specEnd < booksEnd || bytes.indexOf(QUOTE, specEnd + STATUS.length) !== statusEnd - 1) return undefined;
   const metadata = bytes.subarray(revisionAt + revisionLength, books);
@@ -165,7 +172,7 @@ function placesIn(
   return { labelsEnd: revisionAt + revisionLength + length, booksEnd, specEnd, statusEnd };
 }
 
-/** Undefined: the Pod has no labels, or has one of these already. */
+/** Returns the offset of the end of the labels; undefined if the Pod has no labels, or already has one of `keys`. */
 function endOfLabels(metadata: Uint8Array, keys: readonly string[]): number | undefined {
   const from = indexOf.call(metadata, LABELS);
   const to = from < 0 ? -1 : metadata.indexOf(BRACE, from);
@@ -179,7 +186,8 @@ const textOfLabel = ([key, value]: [string, string]): string => `,${JSON.stringi
 const writerKey = ({ manager, labels = {} }: QuickBinding): string => [manager, ...Object.keys(labels)].join(' ');
 
 /**
- * Returns true if managedFields have exactly one entry, and that of the binding sorts after it (managed-fields.ts has the order).
+ * Whether managedFields has exactly one entry, and the binding's entry sorts after it (managed-fields.ts defines the
+ * order).
  */
 function isAfterOnly(
   { bytes, from, to }: { bytes: Uint8Array; from: number; to: number },
@@ -193,7 +201,7 @@ function isAfterOnly(
   return operation === 'Apply' || when < time || (when === time && who < manager);
 }
 
-/** For short pieces only. */
+/** Decodes ASCII bytes. Use it only for short pieces. */
 const asciiOf = (bytes: Uint8Array, from: number, to: number): string =>
   String.fromCharCode.apply(null, bytes.subarray(from, to) as unknown as number[]);
 

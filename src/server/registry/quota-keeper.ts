@@ -1,9 +1,9 @@
 /**
- * Keeps quotas right, on the leader. It recounts a namespace when a quota is new or changed, or at regular intervals, and
- * copies the counters into `status.used`.
+ * Keeps ResourceQuotas accurate, on the leader. It recounts a namespace when a quota is new or changed, and at regular
+ * intervals, and copies the counters into `status.used`.
  *
- * A recount adds a difference to the counter, and reads both from one revision. Charges of writes that happen meanwhile are
- * also added, in any order, so that nothing needs a lock and nothing is lost.
+ * A recount reads the objects and the counter at one revision, and adds the difference to the counter. Charges from
+ * concurrent writes are additions too, and commute with it, so no lock is needed and nothing is lost.
  */
 import { createLoop } from '#src/base/loop.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
@@ -22,24 +22,30 @@ import { objectOf } from './raw.ts';
 export const MIRROR_MS = 1_000;
 /** Interval at which every quota is recounted; --resource-quota-sync-period of Kubernetes. */
 export const RECOUNT_MS = 300_000;
-/** Objects that are decoded before other work may run. */
+/** The number of objects decoded before yielding to other work. */
 const COUNT_SLICE_OBJECTS = 256;
 const COUNT_SLICE_BYTES = 512 * 1024;
-/** Quotas in one round; the next round continues after the last of them. */
+/** The maximum number of quotas in one round; the next round continues after the last of them. */
 export const ROUND_QUOTAS_MAX = 5_000;
 
 export interface QuotaKeeper {
-  /** Starts for the leader of this term. */
+  /** Starts the keeper for the leader of this term. */
   start(term: number): void;
   stop(): void;
-  /** Runs one round at once, for tests. It resolves when every quota of the round is right. */
+  /** Runs one round immediately, for tests. Resolves when every quota of the round is up to date. */
   round(term?: number): Promise<void>;
 }
 
 export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
-  /** uid → the time of the last count, and the `spec` that it was for. Only quotas of the present lap are kept. */
+  /**
+   * For each quota uid: the time of its last count, and the `spec` that was counted. Only quotas seen in the current
+   * lap are kept.
+   */
   const counted = new Map<string, { atMs: number; spec: string }>();
-  /** A lap visits all quotas and takes one or more rounds: the next key, and the quotas seen so far. */
+  /**
+   * The progress of the current lap, which visits all quotas in one or more rounds: the next key, and the quotas seen
+   * so far.
+   */
   let lap = newLap();
   let office: number | undefined;
 
@@ -80,7 +86,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
     round,
     start(term) {
       office = term;
-      // Another leader may have charged and counted since.
+      // The counts are forgotten, because another leader may have charged and counted in the meantime.
       counted.clear();
       lap = newLap();
       loop.stop();
@@ -104,7 +110,7 @@ interface Settling {
   term: number | undefined;
 }
 
-/** Updates the counters and the status of one quota. If another write was faster, the next round tries again. */
+/** Updates the counters and the status of one quota. If another write wins the race, the next round tries again. */
 async function settle(core: RegistryCore, { kind, key, counted, term }: Settling): Promise<void> {
   const local = core.reader.local();
   const known = local.get(key);
@@ -199,8 +205,8 @@ async function write(
 }
 
 /**
- * Counts the objects of one revision, in slices; undefined when the history no longer has it, so that the next round tries
- * again.
+ * Counts a namespace's objects at one revision, yielding in between. Returns undefined if that revision has been
+ * compacted, so that the next round tries again.
  */
 async function countNamespace(
   core: RegistryCore,
@@ -220,7 +226,7 @@ async function countNamespace(
   }
 }
 
-/** Kinds that use more than their number of objects. */
+/** The kinds whose quota usage is more than just their object count. */
 const MEASURED = ['pods', 'services', 'persistentvolumeclaims'];
 
 function isCounted(kind: Kind, quota: ResourceQuota): boolean {

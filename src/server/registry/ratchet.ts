@@ -1,6 +1,7 @@
 /**
- * A rule that became stricter locks nobody out. Every rule of a write passes here, so a new one needs no exception of its own: a
- * cause does not count if the value was stored before. Only a write that would be refused pays for this.
+ * Validation ratcheting: a rule that has become stricter must not block updates to existing objects. Every validation
+ * error of a write passes through here, so a new rule needs no exception of its own: an error does not count if the
+ * offending value was already stored. Only a write that would be rejected pays for this.
  * Read next: write.ts (the rules of a kind), admission/admission.ts (those of plugins).
  */
 import type { StatusCause } from '#src/api/api-error.ts';
@@ -13,13 +14,13 @@ import type { Uses } from './core.ts';
 import { objectKey } from './keys.ts';
 import { objectOf, type NamedObject } from './raw.ts';
 
-/** The causes of an object as a new one, or as a change of `old`. It may change `object`. */
+/** Validates an object as a new one, or as an update of `old`, and returns the errors. It may modify `object`. */
 export type Rules = (object: NamedObject, old: NamedObject | undefined) => readonly StatusCause[];
 
 const CONTROLLERS = 'system:kube-controller-manager';
 const METADATA: ReadonlySet<string> = new Set(['metadata']);
 
-/** Those of `causes`, which `rules` found in the write, that refuse it. */
+/** Returns those of `causes`, which `rules` found in the write, that are not excused and so reject it. */
 export function refusingCauses(
   attributes: Attributes<Uses<'kinds'>>,
   causes: readonly StatusCause[],
@@ -28,19 +29,21 @@ export function refusingCauses(
   const { object, old, isRestored, identity, kind } = attributes;
   if (causes.length === 0 || object === undefined) return [...causes];
   if (isRestored === true) {
-    // Only a change that is not allowed is refused, and a name that cannot be part of a key.
+    // A restored object is rejected only for a change that is not allowed, or for a name that cannot be part of a store
+    // key.
     if (!/^[^/%]+$/.test(attributes.name)) return [...causes];
     const own = faultsOf(attributes, object, rules).map((cause) => findingOf(cause, object));
     return unexcused(causes, object, own);
   }
   if (old === undefined) return identity.user === CONTROLLERS ? notInherited(attributes, object, causes) : [...causes];
-  // A full list may hide new causes behind the stored ones.
+  // A list of causes that has reached its limit may hide new ones behind those of the stored object, so nothing is
+  // excused.
   if (causes.length >= CAUSES_MAX && (!equalBut(object, old, METADATA) || isOfMetadata(causes[CAUSES_MAX - 1])))
     return [...causes];
-  // A schema has its own ratchet, as in Kubernetes (check-value.ts, rules.ts).
+  // A custom resource's schema has its own ratcheting, as in Kubernetes (check-value.ts, rules.ts).
   const faults = faultsOf(attributes, old, rules).filter((cause) => kind.custom === undefined || isOfMetadata(cause));
   const stored = faults.map((cause) => findingOf(cause, old));
-  // Some rules have excused a fault themselves, which uses it up.
+  // Some rules have already excused a stored error themselves, so it must not excuse a second one.
   const excused = rules(deepCopy(object), undefined).filter((cause) => !isAmong(causes, cause));
   unexcused(excused, object, stored);
   return unexcused(causes, object, stored);
@@ -51,7 +54,7 @@ const isAmong = (causes: readonly StatusCause[], cause: StatusCause): boolean =>
 
 const isOfMetadata = (cause: StatusCause | undefined): boolean => cause?.field?.startsWith('metadata.') === true;
 
-/** What is wrong with the object itself: as a new one, or in an update that changes nothing. */
+/** Returns the errors in the object itself: as a new object, or in an update that changes nothing. */
 function faultsOf({ old }: Attributes<unknown>, object: NamedObject, rules: Rules): StatusCause[] {
   const asNew = rules(deepCopy(object), undefined);
   const unchanged = old === undefined ? [] : rules(deepCopy(object), object);
@@ -59,21 +62,24 @@ function faultsOf({ old }: Attributes<unknown>, object: NamedObject, rules: Rule
 }
 
 interface Finding {
-  /** Without positions, since an item moves when another is added before it. */
+  /** The field's path without list indexes, since an item moves when another is inserted before it. */
   field: string;
   message: string;
-  /** Some messages do not name it. */
+  /** The field's value, kept because some messages do not include it. */
   value: unknown;
 }
 
 function findingOf({ field = '', message }: StatusCause, object: NamedObject): Finding {
   let value = field === '' ? { ...object, metadata: {} } : valueAtPath(object, field);
-  // A wrong label is reported at its map, whose other entries may change.
+  // An invalid label is reported on its map, whose other entries may change, so the value is not compared.
   if (typeof value === 'object' && /^Invalid value: "[^"]/.test(message)) value = undefined;
   return { field: field.replace(/\[\d+\]/g, '[]'), message, value };
 }
 
-/** Each known fault excuses one cause, and is then removed from `known`: a second copy of a wrong item is new. */
+/**
+ * Returns the causes that no known error excuses. Each known error excuses one cause and is then removed from `known`,
+ * so a second copy of an invalid item counts as new.
+ */
 function unexcused(causes: readonly StatusCause[], object: NamedObject, known: Finding[]): StatusCause[] {
   return causes.filter((cause) => {
     const finding = findingOf(cause, object);
@@ -83,7 +89,10 @@ function unexcused(causes: readonly StatusCause[], object: NamedObject, known: F
   });
 }
 
-/** A controller makes Pods, ReplicaSets and Jobs from the template of a stored owner, with the faults that it has. */
+/**
+ * Returns the causes that are not inherited from the owner. A controller creates Pods, ReplicaSets and Jobs from a
+ * stored owner's template, including any errors in it.
+ */
 function notInherited(
   attributes: Attributes<Uses<'kinds'>>,
   object: NamedObject,

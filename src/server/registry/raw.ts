@@ -12,14 +12,14 @@ export type NamedObject = KubeObject & { metadata: ObjectMeta };
 
 /** One object as JSON bytes, and as data when a caller needs it. */
 export interface RawObject {
-  /** The store shares these bytes: never change them. */
+  /** The object's JSON. The store shares these bytes, so they must not be modified. */
   readonly bytes: Uint8Array;
   readonly revision: number;
-  /** The stored version: two raw objects of one write have the same. */
+  /** The stored value, which is identical for two raw objects of the same write. */
   readonly value: Value;
-  /** Each call returns a new object. `isLean` allows it to come without managedFields. */
+  /** Decodes a new object on each call. With `isLean`, managedFields may be left out. */
   object(isLean?: boolean): NamedObject;
-  /** The bytes of its `metadata`. */
+  /** Returns the bytes of the object's `metadata`. */
   metadata(): Uint8Array;
 }
 
@@ -28,7 +28,7 @@ export function isStoredForm(kind: Kind): boolean {
   return kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
 }
 
-/** `s":null` finds labels, annotations, finalizers and ownerReferences. */
+/** The pattern `s":null`, which matches null labels, annotations, finalizers and ownerReferences. */
 const LEFT_NULL = new TextEncoder().encode('s":null');
 const MANAGED_FIELDS = new TextEncoder().encode('"managedFields"');
 const ANY_NULL = new TextEncoder().encode('":null');
@@ -59,13 +59,13 @@ export function rawOf(kind: Kind, value: Value): RawObject {
   return new StoredRaw(kind, value);
 }
 
-/** An object that was computed for this request and is not stored. */
+/** Wraps an object that was computed for this request and is not stored. */
 export function foundRaw(kind: Kind, object: KubeObject): RawObject {
   const bytes = utf8(JSON.stringify(object));
   return rawOf(kind, { bytes, revisionAt: 0, revisionLength: 0, modRevision: 0, createRevision: 0 });
 }
 
-/** One for each object of a list: it converts and encodes only on demand. */
+/** A stored value as a `RawObject`. A list has one for each object, so it converts and encodes only on demand. */
 class StoredRaw implements RawObject {
   readonly value: Value;
   readonly #kind: Kind;
@@ -83,7 +83,8 @@ class StoredRaw implements RawObject {
   get bytes(): Uint8Array {
     if (this.#bytes !== undefined) return this.#bytes;
     const bytes = isReady(this.#kind, this.value) ? this.value.bytes : utf8(JSON.stringify(this.object()));
-    // A list holds all its objects until the last is sent, and would otherwise hold a decrypted copy of each.
+    // The bytes of an encrypted value are not cached, because a list holds all its objects until the last is sent, and
+    // would keep a decrypted copy of each.
     if (this.value.outline === undefined) this.#bytes = bytes;
     return bytes;
   }
@@ -98,7 +99,7 @@ class StoredRaw implements RawObject {
   }
 }
 
-/** Like `at`, but with another object, which is made on demand. */
+/** A `RawObject` with the value and revision of `at`, but with a different object, which is built on demand. */
 export class MadeRaw implements RawObject {
   readonly value: Value;
   readonly revision: number;
@@ -131,14 +132,14 @@ export class MadeRaw implements RawObject {
   }
 }
 
-/** Memory for objects that stay decoded, since the selectors of many watchers read the same event. */
+/** The size of the cache of decoded objects. It exists because the selectors of many watchers read the same event. */
 export const DECODED_BYTES_MAX = 32 * MIB;
 /** A decoded object takes about this many times the bytes of its JSON. */
 const DECODED_FACTOR = 2;
 
 const SKIMMED_MAX = 512;
 
-/** The most recent decoded values. They are shared: never change one. */
+/** A cache of recently decoded values. The objects are shared and must not be modified. */
 export class DecodedCache {
   /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
   readonly #objects = new BoundedCache<Value, { kind: Kind | 'stored'; object: NamedObject }[]>({

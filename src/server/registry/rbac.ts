@@ -1,6 +1,6 @@
 /**
- * RBAC: the permissions that the stored roles and bindings give an identity. They are read from the local state each time, so
- * that a binding counts as soon as it is applied here. RBAC can allow a request, but never forbid it.
+ * RBAC: the permissions that the stored roles and bindings give an identity. They are read from the local state each
+ * time, so a binding takes effect as soon as it is applied here. RBAC can allow a request, but never deny it.
  */
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject } from '#src/api/objects/access.ts';
@@ -16,7 +16,7 @@ import { Lookups } from './stored-objects.ts';
 const GROUP = 'rbac.authorization.k8s.io';
 
 export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
-  /** Reads between two writes use the same bindings. */
+  /** A cache, so that reads between two writes reuse the same decoded bindings. */
   const lookups = new Lookups(decoded);
   const kindOf = (resource: string): Kind | undefined => findKind({ group: GROUP, version: 'v1', resource });
 
@@ -35,11 +35,15 @@ export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
     const role = decoded.peek(kind, value) as NamedObject & ClusterRole;
     const selectors = role.aggregationRule?.clusterRoleSelectors ?? [];
     if (selectors.length === 0) return role.rules ?? [];
-    // The stored rules of an aggregated role are the last result (controllers/definitions.ts); its present parts decide.
+    // The stored rules of an aggregated role are only the last computed result (controllers/definitions.ts), so its
+    // current component roles are used instead.
     return aggregated(view, role.metadata.name ?? '', selectors.map(labelSelectorMatcher), [], new Set());
   }
 
-  /** The parts may be aggregated roles themselves: `admin` contains `edit`, which contains `view`. */
+  /**
+   * Collects the rules of an aggregated role. Its components may be aggregated themselves: `admin` contains `edit`,
+   * which contains `view`.
+   */
   function aggregated(
     view: StoreView,
     name: string,

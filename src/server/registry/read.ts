@@ -1,4 +1,7 @@
-/** GET and LIST: as fresh as asked (reference api-server §4), in pages of one revision, with the stored bytes. */
+/**
+ * GET and LIST: served with the requested freshness (reference api-server §4), in pages of one revision, from the
+ * stored bytes.
+ */
 import type { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
@@ -24,38 +27,47 @@ export interface RawList {
 }
 
 /**
- * A page ends with the object that reaches this many bytes, even if its `limit` allows more: whoever reads in pages holds each of
- * them in memory. The API allows that, and the answer has a `continue` token.
+ * A page ends with the object that reaches this many bytes, even if its `limit` allows more, because a client that
+ * reads in pages holds each page in memory. The API allows short pages, and the response has a `continue` token.
  */
 export const PAGE_BYTES_MAX = 8 * 1024 * 1024;
-/** Bytes that one step takes from the store. Encrypted values that nobody has read yet are decrypted in it. */
+/**
+ * The number of bytes read from the store in one step. Encrypted values that nobody has read yet are decrypted in that
+ * step.
+ */
 const READ_STEP_BYTES = 1024 * 1024;
-/** A selector reads the bytes of each object and at worst decodes them; the loop is released after this many bytes. */
+/**
+ * The number of bytes after which a selector yields to the event loop. It reads the bytes of each object, and at worst
+ * decodes them.
+ */
 const SELECT_SLICE_BYTES = 256 * 1024;
-/** What the outline of an encrypted value counts for in such a slice. */
+/** The number of bytes that the outline of an encrypted value counts as in such a slice. */
 const OUTLINE_BYTES = 256;
-/** Objects that one step of a filtered page takes from the store. */
+/** The minimum number of objects read from the store in one step of a filtered page. */
 const SELECT_STEP_OBJECTS_MIN = 256;
-/** Objects that one step of any other read takes from the store. */
+/** The number of objects read from the store in one step of any other read. */
 const READ_STEP_OBJECTS = 2048;
-/** Objects that are taken from the store before other work may run. */
+/** The number of objects read from the store before yielding to other work. */
 const READ_SLICE_OBJECTS = 2048;
 
 export interface Selection {
   everything: boolean;
   matches(object: NamedObject): boolean;
-  /** As `matches` for a stored value; it decodes the value only if it must. */
+  /** Like `matches`, but for a stored value, which it decodes only if necessary. */
   selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: Value) => Skimmed }): boolean;
   /** The only name that can match, if the field selector names one. */
   name: string | undefined;
 }
 
-/** @throws ApiError 400 for selectors that cannot be parsed, and for fields that the kind does not offer. */
+/**
+ * Parses the label and field selectors. @throws ApiError 400 for selectors that cannot be parsed, and for fields that
+ * the kind does not support.
+ */
 export function selectionOf(kind: Kind, options: { labelSelector?: string; fieldSelector?: string }): Selection {
   const labels = parseLabelSelector(options.labelSelector);
   const fields = parseFieldSelector(kind, options.fieldSelector);
   const isReady = kind.custom?.conversion === undefined;
-  // The selector means fields of the requested version, which bytes in another version do not have.
+  // The selector refers to fields of the requested version, so bytes stored in another version cannot be skimmed.
   const skimFields = isReady && isStoredForm(kind) && !fields.everything ? fieldSkimmer(fields) : undefined;
   const isOutlined = isReady && isStoredForm(kind) && fields.terms.every(({ path }) => OUTLINE_FIELDS.includes(path));
   const matches = (object: NamedObject): boolean => labels.matches(object.metadata.labels) && fields.matches(object);
@@ -81,7 +93,8 @@ export function selectionOf(kind: Kind, options: { labelSelector?: string; field
 }
 
 /**
- * The range is a single key when only one name can match, so that `kubectl wait` and informers for one object read one object.
+ * Returns the key range to read. It is a single key if only one name can match, so that `kubectl wait` and informers
+ * for one object read only that object.
  */
 export function selectedRange(kind: Kind, namespace: string | undefined, selection: Selection): { from: Key; to: Key } {
   const isPlaced = !kind.namespaced || (namespace !== undefined && namespace !== '');
@@ -100,7 +113,7 @@ export async function readObject(
   const value = view.get(objectKey(kind, place.namespace, place.name));
   if (value !== undefined) return rawOf(kind, value);
   if (freshness.type !== 'any') throw notFound(kind, place.name);
-  // "Not found" in a state of unknown age is a refusal: a quorum must confirm it.
+  // "Not found" in a state of unknown age is a rejection, so a quorum must confirm it.
   const confirmed = await viewOf(core, { type: 'linearizable' });
   const again = confirmed.get(objectKey(kind, place.namespace, place.name));
   if (again === undefined) throw notFound(kind, place.name);
@@ -161,7 +174,7 @@ interface Page {
   range: { from: Key; to: Key };
   limit: number;
   plan: ListPlan;
-  /** The start of the whole range: tokens are relative to it. */
+  /** The start of the whole range, to which continue tokens are relative. */
   prefix: Key;
 }
 
@@ -197,8 +210,8 @@ function tooOld({ plan }: Page): ApiError {
 }
 
 /**
- * Reads one revision in steps between which other work may run; in a single step when the history does not last that long. With a
- * `limit` the result is a page, which also ends at PAGE_BYTES_MAX.
+ * Reads a range at one revision, in steps with other work in between, or in a single step if the history is not
+ * retained that long. With a `limit` the result is a page, which also ends at `PAGE_BYTES_MAX`.
  */
 export async function readRange(
   core: RegistryCore,
@@ -284,7 +297,7 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
       if (slices.isOver(outline === undefined ? item.value.bytes.length : OUTLINE_BYTES)) await slices.next();
       if (!selection.selects(raw, { decode: () => raw.object() })) continue;
       if (limit > 0 && (items.length === limit || bytes >= PAGE_BYTES_MAX)) {
-        // One more object matches than the page holds: the token names the last one of the page.
+        // Another object matches beyond the page, so a continue token is returned that names the page's last object.
         return { revision, items, continue: encodeToken({ revision, after: from }), remainingItemCount: undefined };
       }
       items.push(raw);

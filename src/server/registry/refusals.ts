@@ -1,4 +1,4 @@
-/** The refusals of the API in Kubernetes' wording, since clients and users match them. */
+/** The API's errors, in Kubernetes' wording, since clients and users match on the text. */
 import { ApiError, type StatusCause } from '#src/api/api-error.ts';
 import { invalid } from '#src/api/validation.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -13,7 +13,10 @@ export function notFound(resource: ResourceRef, name: string): ApiError {
   });
 }
 
-/** `isGoing`: the object is being deleted, so that a retry will succeed. */
+/**
+ * Returns the 409 for a name that is taken. `isGoing` means that the existing object is being deleted, so a retry will
+ * succeed.
+ */
 export function alreadyExists(resource: ResourceRef, name: string, isGoing = false): ApiError {
   const message = `${isGoing ? 'object is being deleted: ' : ''}${qualified(resource)} "${name}" already exists`;
   return new ApiError(409, 'AlreadyExists', message, {
@@ -21,7 +24,7 @@ export function alreadyExists(resource: ResourceRef, name: string, isGoing = fal
   });
 }
 
-/** Every name tried for a generateName was taken; the client is told to try again. */
+/** Returns the error for a generateName whose tried names were all taken; the client is told to try again. */
 export function generatedNameTaken(resource: ResourceRef, name: string): ApiError {
   const message = `${qualified(resource)} "${name}" already exists, the server was not able to generate a unique name for the object`;
   return new ApiError(409, 'AlreadyExists', message, {
@@ -63,7 +66,7 @@ export function methodNotAllowed(message: string): ApiError {
   return new ApiError(405, 'MethodNotAllowed', message);
 }
 
-/** 422 for query options, which Kubernetes reports as invalid ListOptions. */
+/** Returns the 422 for query options, which Kubernetes reports as invalid ListOptions. */
 export function invalidListOptions(causes: StatusCause[]): ApiError {
   return invalid({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', causes);
 }
@@ -81,7 +84,10 @@ export function tooOldRevision(asked: number, floor: number): ApiError {
   return expired(`too old resource version: ${asked} (${floor})`);
 }
 
-/** client-go matches the cause ResourceVersionTooLarge and waits. */
+/**
+ * Returns the 504 for a revision that this server has not reached. client-go recognizes the cause
+ * ResourceVersionTooLarge and waits.
+ */
 export function futureRevision(asked: number, current: number): ApiError {
   return new ApiError(504, 'Timeout', `Too large resource version: ${asked}, current: ${current}`, {
     details: {

@@ -1,10 +1,10 @@
 /**
  * The API's verbs without HTTP: reading, planning and proposing writes, admission, subresources.
- * Owns: the keys and bytes of objects, the rules of every verb, who may do what.
- * Imports: std, ports, api, cel, custom, client, the transaction types of the store, Proposer and Reader of the replica. Never:
- * HTTP, clocks of its own.
- * Read next: verbs.ts (what the HTTP side calls), write.ts (the way of a write), commit.ts (how its plan is proposed), read.ts,
- * watch.ts.
+ * Owns: the keys and bytes of objects, the rules of every verb, authorization.
+ * Imports: std, ports, api, cel, custom, client, the transaction types of the store, Proposer and Reader of the
+ * replica. Never: HTTP, clocks of its own.
+ * Read next: verbs.ts (what the HTTP side calls), write.ts (the stages of a write), commit.ts (how its plan is
+ * proposed), read.ts, watch.ts.
  */
 import { type Kind } from '#src/api/kinds.ts';
 import { FIRST_KEY } from '#src/base/store/view.ts';
@@ -55,39 +55,45 @@ export const EVICTION_TOLERATION_SECONDS_DEFAULT = 300;
 export interface Registry {
   clientFor: ClientFor;
   /**
-   * The same verbs on stored bytes, for the HTTP side. Admission writes notes for the audit log into `annotations`, and `waits`
-   * of the `request` measures how long webhooks took.
+   * Returns the verbs on stored bytes, for the HTTP side. Admission writes audit annotations into `annotations`, and
+   * the `waits` of `request` measures how long webhooks took.
    */
   verbsFor(identity: Identity, annotations?: Record<string, string>, request?: OfRequest): Verbs;
-  /** A revision that has all that was written before this call, confirmed by a quorum. Faults: those of `Reader.confirm`. */
+  /**
+   * Returns a quorum-confirmed revision that includes everything written before this call. Faults: those of
+   * `Reader.confirm`.
+   */
   newest(): Promise<number>;
-  /** Checks the permission for a path that is no resource; the verb is in lower case. @throws ApiError 403. */
+  /** Checks the permission for a non-resource path; the verb is in lower case. @throws ApiError 403. */
   requirePath(identity: Identity, verb: string, path: string): void;
-  /** Checks the permission for a resource that another API server has. @throws ApiError 403. */
+  /** Checks the permission for a resource of an aggregated API server. @throws ApiError 403. */
   requireAllowed(question: Omit<Attributes, 'rbac'>): void;
   /** The identity that a request is to be authorized as. @throws ApiError 403 when `identity` may not impersonate it. */
   impersonate(identity: Identity, as: Impersonated): Identity;
   /** The number of objects of a kind in the local state, in one namespace or in all. */
   countOf(kind: Kind, namespace?: string): number;
-  /** The bytes that these objects take in the store, or the one with this name. */
+  /** The bytes that the objects of a kind, or the named object, occupy in the store. */
   bytesOf(kind: Kind, place: { namespace?: string | undefined; name?: string | undefined }): number;
-  /** When the namespace of this name began, by the local state. */
+  /** Returns when the namespace with this name was created, according to the local state. */
   lifeOf(namespace: string): NamespaceLife;
   readonly config: Required<RegistryConfig>;
-  /** Runs on the leader. */
+  /** The quota keeper, which runs on the leader. */
   readonly quotas: QuotaKeeper;
-  /** Fixed kinds and custom resources in the local state. */
+  /** The built-in kinds and the custom resources in the local state. */
   readonly kinds: ServedKinds;
   /** Finds the owner of a bearer token; absent where no tokens are accepted. */
   readonly judgeToken: TokenJudge | undefined;
   readonly tokens: TokenKeys | undefined;
-  /** Ends a login or a session of a person on all nodes. False: it was ended before. Faults: those of `Proposer.propose`. */
+  /**
+   * Ends a user's login or session on all nodes. Returns false if it had already ended. Faults: those of
+   * `Proposer.propose`.
+   */
   spendToken(person: Person): Promise<boolean>;
   /** Ends all sessions that this user has now, on all nodes. Faults: those of `Proposer.propose`. */
   spendTokensOf(user: string): Promise<void>;
-  /** Authorizes what no rule here allows; absent if the settings name none. */
+  /** The authorization webhook, asked about requests that no local rule allows; undefined if none is configured. */
   readonly webhook: AccessWebhook | undefined;
-  /** API groups that other API servers have. */
+  /** The API groups that aggregated API servers serve. */
   readonly aggregation: Aggregation;
 }
 

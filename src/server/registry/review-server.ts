@@ -1,4 +1,6 @@
-/** A server outside of the cluster that answers reviews, as a kubeconfig names it: of permissions, or of tokens. */
+/**
+ * A client for an external review webhook, configured by a kubeconfig, that answers access reviews or token reviews.
+ */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -9,7 +11,7 @@ import { withCleanPath } from './webhook-client.ts';
 const TIMEOUT_MS = 10_000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
-/** The `status` of the answer. @throws Error with the reason why there is none. */
+/** Sends a review and returns the `status` of the response. @throws Error with the reason if there is none. */
 export async function askReview(
   http: Pick<Http, 'fetch'>,
   { url, token, authorityPem, certificatePem, privateKeyPem }: ReviewServer,
@@ -42,11 +44,11 @@ export async function askReview(
   return status as Record<string, unknown>;
 }
 
-/** Answers by their question, each until its time. */
+/** A cache of review responses, keyed by request, each with its own expiry. */
 export class AnswerCache<Answer> {
   readonly #known: BoundedCache<string, { answer: Answer; endMs: number }>;
 
-  /** `most`: the number of answers of ordinary size that always stay. */
+  /** `most` is the number of ordinary-sized responses that are guaranteed to fit. */
   constructor(most: number) {
     this.#known = new BoundedCache({ bytesMax: 32 * MIB, entriesMax: 2 * most });
   }

@@ -1,6 +1,7 @@
 /**
- * Kinds that are questions: the caller's name, permissions, and the owner of a token. They are answered by the authorizer that decides
- * requests, so that the answer fits what a request would get. Reviews are never stored.
+ * The review kinds, which ask about the caller's identity, about permissions, or about the owner of a token. They are
+ * answered by the same authorizer that decides requests, so the result matches what a request would get. Reviews are
+ * never stored.
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
@@ -34,7 +35,7 @@ interface Question {
   identity: Identity;
   namespace: string | undefined;
   object: KubeObject;
-  /** Absent where no tokens are accepted. */
+  /** Verifies bearer tokens; absent if no tokens are accepted. */
   judgeToken?: TokenJudge | undefined;
   rbac?: Rbac | undefined;
 }
@@ -54,7 +55,7 @@ export function isReview(kind: Kind): boolean {
   return Object.hasOwn(ANSWERERS, `${kind.apiVersion} ${kind.kind}`);
 }
 
-/** The question with its answer in `status`. @throws ApiError 400, 422 for a question that cannot be answered. */
+/** Returns the review with its result in `status`. @throws ApiError 400, 422 for an invalid review. */
 export async function answerReview(question: Question, nowMs: number): Promise<NamedObject> {
   const { kind, object } = question;
   const causes = validateFields(kind, object);
@@ -152,7 +153,10 @@ async function verdict(...asked: Parameters<typeof decision>): Promise<SubjectAc
   return { ...(await decision(...asked)), ...(ignored.length > 0 && { evaluationError: ignored.join('; ') }) };
 }
 
-/** A selector only narrows the question, so one that cannot be read is left out, and the answer says so. */
+/**
+ * Returns the messages for selectors that cannot be parsed. A selector only narrows the review, so such a selector is
+ * ignored, and the response says so.
+ */
 function ignoredSelectors({ fieldSelector: fields, labelSelector: labels }: ResourceAttributes): string[] {
   const isWholeFields =
     isFieldSelector(fields?.rawSelector ?? '') &&
@@ -213,14 +217,20 @@ function selectedNodeIn({ fieldSelector }: ResourceAttributes): string | undefin
   return found?.values?.[0] ?? /(?:^|,)spec\.nodeName==?([^,\\]+)(?:,|$)/.exec(rawSelector)?.[1];
 }
 
-/** A webhook says only whether it allows one request, so nobody can list what it allows. */
+/**
+ * Answers a SelfSubjectRulesReview. With a webhook the result is incomplete, because a webhook only decides individual
+ * requests and cannot list what it allows.
+ */
 function answerRules(question: Question): SelfSubjectRulesReview['status'] {
   const rules = rulesIn(question);
   if (question.rbac?.webhook === undefined) return rules;
   return { ...rules, incomplete: true, evaluationError: 'webhook authorizer does not support user rule resolution' };
 }
 
-/** Rules that the authorizer checks one by one, put together again. The wildcard comes first, since it ends the search. */
+/**
+ * Reconstructs the identity's rules by asking the authorizer about each permission. The wildcard is tried first, since
+ * it ends the search.
+ */
 function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status']> {
   const { identity } = question;
   const namespace = (question.object as SelfSubjectRulesReview).spec?.namespace ?? '';
@@ -268,7 +278,7 @@ function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status
   };
 }
 
-/** The rules as the roles have them: this identity has no others. */
+/** Returns the rules exactly as the roles define them, for an identity that has no other permissions. */
 function rulesHeld(rbac: Rbac, identity: Identity, namespace: string): NonNullable<SelfSubjectRulesReview['status']> {
   const held = rbac.rulesOf(identity, namespace);
   const resourceRules = held

@@ -88,7 +88,7 @@ function selectorText(selector: LabelSelector | Record<string, string> | undefin
     : formatLabelSelector({ matchLabels: selector as Record<string, string> });
 }
 
-/** The object with the replicas that the Scale asks for. @throws ApiError 422. */
+/** Returns the object with the replicas that the Scale requests. @throws ApiError 422. */
 export function withScale(kind: Kind, object: NamedObject, wanted: KubeObject): NamedObject {
   const scale = wanted as Partial<Scale>;
   const replicas = scale.spec?.replicas ?? 0;
@@ -119,14 +119,14 @@ export function withScale(kind: Kind, object: NamedObject, wanted: KubeObject): 
   return { ...object, metadata, spec: { ...scalable.spec, replicas } } as NamedObject;
 }
 
-/** The replicas of a Scale, as a partial object. */
+/** Returns a Scale's replicas as a partial object of the scaled kind. */
 export function replicasOf({ apiVersion, kind, custom }: Kind, scale: KubeObject): KubeObject {
   const { metadata, spec } = scale as Scale;
   const path = custom?.scale?.specReplicas ?? ['spec', 'replicas'];
   return withMember({ apiVersion, kind, metadata: { name: metadata.name } }, path, spec.replicas) as KubeObject;
 }
 
-/** Plans a write of …/scale. `wanted` returns the Scale that was sent, or the result of a patch on the present one. */
+/** Plans a write of …/scale. `wanted` returns the Scale that was sent, or the result of patching the current one. */
 export function planScale(
   core: RegistryCore,
   asked: Asked,
@@ -163,7 +163,10 @@ export function planScale(
   };
 }
 
-/** Mutating admission sees who manages the replicas, before and after the write. */
+/**
+ * Adds managedFields to the Scales, so that mutating admission sees who manages the replicas before and after the
+ * write.
+ */
 function showManagers(
   core: RegistryCore,
   { kind, identity, options }: Asked,
@@ -180,7 +183,7 @@ function showManagers(
   scale.metadata = withManagedFields(scale.metadata, entries);
 }
 
-/** The kind with the type of a Scale, since that is the type of the body. */
+/** Returns the kind with its type replaced by Scale, since that is the type of the body. */
 export function scaleKind(kind: Kind): Kind {
   const { custom: _other, ...rest } = kind;
   const group = 'autoscaling';

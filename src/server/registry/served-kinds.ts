@@ -1,6 +1,6 @@
 /**
- * The kinds that are served: the fixed ones and those of the definitions in the store. They are read from the local state each
- * time, so that every node serves what it has applied.
+ * The served kinds: the built-in ones, and those of the CRDs in the store. They are read from the local state each
+ * time, so every node serves what it has applied.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { kindsOfDefinition } from '#src/api/custom/custom-kinds.ts';
@@ -24,7 +24,7 @@ export interface ServedKinds {
   all(): readonly Kind[];
   /** Finds a kind by the names in a URL, in the local state. */
   find(ref: ResourceRef): Kind | undefined;
-  /** As `find`, but a quorum confirms that there is no such kind. */
+  /** Like `find`, but a quorum confirms the result if there is no such kind. */
   lookup(ref: ResourceRef): Promise<Kind | undefined>;
   /** Finds a kind by apiVersion and kind. */
   of(apiVersion: string, kind: string): Kind | undefined;
@@ -35,18 +35,18 @@ interface Ready {
   kinds: readonly Kind[];
 }
 
-/** Linearizable reads outlast one leader election. */
+/** The deadline for a linearizable read, long enough to outlast one leader election. */
 export const CONFIRM_DEADLINE_MS = 10_000;
 
 export function servedKinds(reader: Reader): ServedKinds {
-  /** The kinds of each stored definition, by its key. */
+  /** The kinds of each stored CRD, keyed by its store key. */
   const ready = new Map<string, Ready>();
   let whole: { kinds: readonly Kind[]; values: readonly Value[] } = { kinds: KINDS, values: [] };
 
   const kindsOf = (key: string, value: Value): readonly Kind[] => {
     const known = ready.get(key);
     if (known?.value === value) return known.kinds;
-    // A fixed kind has precedence: a definition of the same resource is not served.
+    // A built-in kind takes precedence, so a CRD for the same resource is not served.
     const kinds = kindsOfDefinition(decodeValue(value) as unknown as Definition).filter(
       (kind) => findKind(kind) === undefined,
     );
@@ -79,7 +79,7 @@ export function servedKinds(reader: Reader): ServedKinds {
     async lookup(ref) {
       const known = findKind(ref) ?? findIn(reader.local(), ref);
       if (known !== undefined || ref.group === '') return known;
-      // Another node may have reported just now that the definition is established.
+      // A confirmed read is needed, because another node may have just reported that the CRD is established.
       return findIn(await reader.confirm({ type: 'linearizable' }, { deadlineMs: CONFIRM_DEADLINE_MS }), ref);
     },
     of: (apiVersion, name) =>
@@ -87,10 +87,7 @@ export function servedKinds(reader: Reader): ServedKinds {
   };
 }
 
-/**
- * Finds the kind for the name of a resource, and checks its verbs.
- * @throws ApiError 404 when the resource is not served.
- */
+/** Finds the kind for a resource. @throws ApiError 404 if the resource is not served. */
 export function requireKind(core: { kinds: ServedKinds }, resource: ResourceRef): Kind {
   const kind = core.kinds.find(resource);
   if (kind !== undefined) return kind;
@@ -106,7 +103,7 @@ export function requireKind(core: { kinds: ServedKinds }, resource: ResourceRef)
   });
 }
 
-/** @throws ApiError 405 when the kind does not have the verb. */
+/** Requires the kind to support the verb. @throws ApiError 405. */
 export function requireVerb(kind: Kind, verb: Verb): void {
   if (!kind.verbs.includes(verb))
     throw methodNotAllowed(`the server does not allow this method on the requested resource`);

@@ -17,10 +17,10 @@ import type { NamedObject } from './raw.ts';
 import { badRequest, conflict } from './refusals.ts';
 import { planScale, replicasOf, type Scale, scaleKind, withScale } from './scale.ts';
 
-/** Wraps the plan of an update or apply that finds no object: it needs the verb `create`, too. */
+/** Wraps the planner for an update or apply that finds no object, so that it also requires the verb `create`. */
 export type Creating = (planner: Planner) => Planner;
 
-/** The plan of a PUT or an apply that finds no object. `sent` is the body as it came. */
+/** Plans a PUT or an apply that finds no object. `sent` is the body as it was received. */
 export function planCreateInstead(
   core: RegistryCore,
   asked: Asked,
@@ -31,7 +31,7 @@ export function planCreateInstead(
   const { resourceVersion: _ofAnother, ...metadata } = object.metadata ?? {};
   const create = planCreate(core, asked, { ...object, metadata }, { isApply });
   return (view) => {
-    // Controllers send the uid so that an object which was deleted meanwhile does not come back.
+    // Controllers send the uid so that an object which was deleted in the meantime is not recreated.
     const uid = sent.metadata?.uid ?? '';
     if (uid !== '')
       throw conflict(
@@ -45,13 +45,16 @@ export function planCreateInstead(
   };
 }
 
-/** @throws ApiError 400. */
+/** Requires the name in the body to match the name in the URL. @throws ApiError 400. */
 export function requireSameName(sent: string, asked: string): void {
   if (sent !== '' && sent !== asked)
     throw badRequest(`the name of the object (${sent}) does not match the name on the URL (${asked})`);
 }
 
-/** @throws ApiError 409 for fields that others manage, 400 and 422 for a configuration that cannot be read. */
+/**
+ * Plans a server-side apply. @throws ApiError 409 for fields that others manage, 400 and 422 for a configuration that
+ * cannot be read.
+ */
 export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creating: Creating): Planner {
   const { kind, name, subresource = '', identity, options } = asked;
   const { fieldManager, force = false } = options;
@@ -90,7 +93,10 @@ export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creati
   });
 }
 
-/** A Scale is a view of its object: its applier manages the replicas in the object. @throws ApiError. */
+/**
+ * Plans an apply to …/scale. A Scale is a view of its object, so its applier manages the replicas in the object.
+ * @throws ApiError.
+ */
 function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: Writer & { force: boolean }): Planner {
   const { kind, name } = asked;
   const { config, warnings } = configurationOf({ ...asked, kind: scaleKind(kind) }, patch);
@@ -110,7 +116,10 @@ function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: 
   });
 }
 
-/** Brings the object into the form of a decoded body: a configuration may name empty fields that JSON leaves out. */
+/**
+ * Normalizes the object to the form of a decoded body, since a configuration may include empty fields that JSON leaves
+ * out.
+ */
 function canonical(object: KubeObject, kind: Kind, stored?: KubeObject): NamedObject {
   return decodeKind(object, kind, { fieldValidation: 'Ignore', stored }).object as unknown as NamedObject;
 }
@@ -134,7 +143,7 @@ function configurationOf({ kind, name, namespace }: Asked, patch: Patch): { conf
   return { config: { ...config, metadata }, warnings };
 }
 
-/** @throws ApiError 500 without a `reason`, as in Kubernetes. */
+/** Requires the body to match the kind's field types. @throws ApiError 500 without a `reason`, as in Kubernetes. */
 function requireTyped(kind: Kind, at: { name: string; namespace: string | undefined }, body: unknown): void {
   const problems = typedProblems(body, kind);
   if (problems.length === 0) return;

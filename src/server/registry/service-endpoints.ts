@@ -15,7 +15,10 @@ import { type NamedObject, objectOf } from './raw.ts';
 
 const KIND = findKind(ENDPOINTS) as Kind;
 
-/** Endpoints with a finalizer are only marked. Those that the Service controls are left to the garbage collector. */
+/**
+ * Returns the transaction that deletes a Service's Endpoints. Endpoints with a finalizer are only marked for deletion,
+ * and those that the Service controls are left to the garbage collector.
+ */
 export function deleteEndpointsOf(
   at: Pick<Draft<Uses<'clock' | 'lookups'>>, 'core' | 'view'>,
   { metadata: service }: NamedObject,

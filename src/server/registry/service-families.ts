@@ -1,6 +1,6 @@
 /**
- * The IP families of a Service, which follow from its policy and from the ranges of the cluster. A request for an impossible
- * combination is refused, in the words of Kubernetes where it has some. Stored Services stay valid.
+ * The IP families of a Service, which follow from its policy and the cluster's ranges. An impossible combination is
+ * rejected, in Kubernetes' wording where it has one. Stored Services stay valid.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -15,8 +15,9 @@ const invalid = (field: string, value: unknown, why: string): StatusCause => ({
 const other = (family: string | undefined): string => (family === 'IPv6' ? 'IPv4' : 'IPv6');
 
 /**
- * Sets `ipFamilyPolicy` and `ipFamilies`, and removes a second ClusterIP that the update gives up. A Service does not change
- * only because the cluster has another family now. Source: kubernetes/pkg/registry/core/service/storage, 1.36.
+ * Sets `ipFamilyPolicy` and `ipFamilies`, and removes a second ClusterIP that the update gives up. A Service does not
+ * change just because the cluster has gained another family. Source: kubernetes/pkg/registry/core/service/storage,
+ * 1.36.
  */
 export function settleFamilies(
   service: Service,
@@ -66,7 +67,10 @@ export function settleFamilies(
   return undefined;
 }
 
-/** A headless Service without a selector may have endpoints of any family, and gets no address. */
+/**
+ * Whether a Service is headless and has no selector. Such a Service may have endpoints of any family, and gets no
+ * address.
+ */
 const isFreeOfFamilies = ({ clusterIP, selector = {} }: ServiceSpec): boolean =>
   clusterIP === 'None' && Object.keys(selector).length === 0;
 
@@ -91,7 +95,7 @@ function contradiction(spec: ServiceSpec, before: ServiceSpec | undefined): Stat
   return undefined;
 }
 
-/** The families follow from the addresses; two addresses of one family are refused. */
+/** Infers the families from the addresses. Two addresses of the same family are rejected. */
 function inferred(spec: ServiceSpec): StatusCause | undefined {
   const families = [...(spec.ipFamilies ?? [])];
   for (const [i, ip] of (spec.clusterIPs ?? []).entries()) {

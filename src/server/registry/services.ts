@@ -1,6 +1,6 @@
 /**
- * ClusterIPs and node ports. Each has a key in the store that the transaction of its Service creates, so that no two Services
- * share one, and that the removal of the Service deletes.
+ * Allocates ClusterIPs and node ports. Each has a key in the store, which is created in its Service's transaction so
+ * that no two Services share it, and is deleted when the Service is removed.
  */
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -33,7 +33,7 @@ interface Ipv4Range {
   size: number;
 }
 
-/** `10.96.0.0/12`; undefined when it is not an IPv4 range. */
+/** Parses a range such as `10.96.0.0/12`; undefined if it is not an IPv4 range. */
 export function parseIpv4Range(text: string): Ipv4Range | undefined {
   const [address = '', bits = ''] = text.split('/');
   const base = parseIpv4(address);
@@ -53,12 +53,12 @@ export function formatIpv4(address: number): string {
   return [24, 16, 8, 0].map((shift) => Math.floor(address / 2 ** shift) % 256).join('.');
 }
 
-/** The first address of the range belongs to the `kubernetes` Service. */
+/** Returns the first address of the range, which belongs to the `kubernetes` Service. */
 export function firstServiceIp(serviceCidr: string): string {
   return serviceIpAt(serviceCidr, 1);
 }
 
-/** '' where the range is none. */
+/** Returns the address at an offset in the range; '' if the range is invalid. */
 export function serviceIpAt(serviceCidr: string, offset: number): string {
   const range = parseIpv4Range(serviceCidr);
   return range === undefined ? '' : formatIpv4(range.base + offset);
@@ -103,7 +103,10 @@ export function releaseAddresses(view: StoreView, object: NamedObject): Operatio
   return heldKeys(view, object as ServiceObject).map(releaseOf);
 }
 
-/** Only keys that this Service holds: another one may hold a port that this one has without a key. */
+/**
+ * Returns the keys that this Service really holds. Another Service may hold the key of a port that this one uses
+ * without a key.
+ */
 function heldKeys(view: StoreView, service: ServiceObject): Key[] {
   return allocatedKeys(service).filter((key) => {
     const value = view.get(key);
@@ -137,7 +140,7 @@ function wantsClusterIp(service: ServiceObject): boolean {
   return service.spec?.type !== 'ExternalName' && service.spec?.clusterIP !== 'None';
 }
 
-/** The first ClusterIP has the field `clusterIP`; those of other families follow. */
+/** Returns a Service's ClusterIPs. The first is in the field `clusterIP`; those of other families follow. */
 function clusterIpsOf(service: ServiceObject): string[] {
   const { clusterIP = '', clusterIPs = [] } = service.spec ?? {};
   return wantsClusterIp(service) && clusterIP !== '' ? [clusterIP, ...clusterIPs.slice(1)] : [];
@@ -154,7 +157,7 @@ function hasNodePorts(service: ServiceObject): boolean {
   return service.spec?.type === 'NodePort' || service.spec?.type === 'LoadBalancer';
 }
 
-/** Load balancers ask this port which nodes have endpoints. */
+/** Whether the Service needs a health check port, on which load balancers ask which nodes have endpoints. */
 function hasHealthCheck({ spec }: ServiceObject): boolean {
   return spec?.type === 'LoadBalancer' && spec.externalTrafficPolicy === 'Local';
 }
@@ -166,7 +169,7 @@ function keepAllocated(service: ServiceObject, old: ServiceObject | undefined, t
   if (old === undefined || spec === undefined || oldSpec === undefined) return;
   if (spec.type !== 'ExternalName' && oldSpec.type !== 'ExternalName') {
     if ((spec.clusterIP ?? '') === '' && oldSpec.clusterIP !== undefined) spec.clusterIP = oldSpec.clusterIP;
-    // A client that knows only the older field does not give up the second address.
+    // A client that knows only the older `clusterIP` field does not give up the second address.
     if (
       (spec.clusterIPs ?? []).length === 0 &&
       spec.clusterIP === oldSpec.clusterIP &&
@@ -211,7 +214,7 @@ function dropForeignFields(service: ServiceObject, old: ServiceObject | undefine
   if (hasNodePorts(old) && !hasNodePorts(service)) {
     if (spec.externalTrafficPolicy === oldSpec.externalTrafficPolicy) delete spec.externalTrafficPolicy;
   }
-  // Earlier releases left this port to Services that no longer need it.
+  // Earlier releases left this port on Services that no longer need it.
   if (!hasHealthCheck(service) && spec.healthCheckNodePort === oldSpec.healthCheckNodePort)
     delete spec.healthCheckNodePort;
   // The load balancer may take time to disappear; nobody should use its address meanwhile.
@@ -222,7 +225,7 @@ function dropForeignFields(service: ServiceObject, old: ServiceObject | undefine
   if (spec.allocateLoadBalancerNodePorts === oldSpec.allocateLoadBalancerNodePorts)
     delete spec.allocateLoadBalancerNodePorts;
   if (spec.loadBalancerClass === oldSpec.loadBalancerClass) delete spec.loadBalancerClass;
-  // The ranges of a load balancer restrict access, so they never go silently.
+  // Source ranges restrict access, so those of a former LoadBalancer Service are never dropped silently.
   if (oldSpec.type !== 'LoadBalancer' && deepEqual(spec.loadBalancerSourceRanges, oldSpec.loadBalancerSourceRanges))
     delete spec.loadBalancerSourceRanges;
 }
@@ -232,7 +235,7 @@ type Refuse = (cause: StatusCause) => ApiError;
 interface Ports {
   /** Returns true if another Service holds the key. */
   taken: (key: Key) => boolean;
-  /** Keys that the Service holds stay valid, even outside of the present range. */
+  /** The keys that the Service already holds. They stay valid even outside the current range. */
   owned: ReadonlySet<Key>;
 }
 
@@ -271,7 +274,7 @@ function fillNodePorts(
   ports.forEach((port, i) => {
     if ((port.nodePort ?? 0) > 0) return;
     const free = (one: ServicePort, n: number): boolean => !taken(nodeKeyOf(one, n)) && !chosen.has(nodeKeyOf(one, n));
-    // Clients of HTTP/3 and DNS expect one number for TCP and UDP.
+    // Clients of HTTP/3 and DNS expect the same port number for TCP and UDP.
     const alike = ports.filter((one) => one.port === port.port);
     const given = alike.find(({ nodePort = 0 }) => nodePort > 0)?.nodePort;
     const found =
@@ -311,7 +314,7 @@ function fillHealthCheck(
     if (taken(nodePortKey('TCP', given))) throw failed('provided port is already allocated');
     return;
   }
-  // Node ports that the Service asks for itself are not free.
+  // Node ports that the Service itself requests are not free.
   const asked = new Set((service.spec.ports ?? []).map(({ nodePort }) => nodePort));
   const found = pick(core.random, from, to, (n) => !taken(nodePortKey('TCP', n)) && !asked.has(n));
   if (found === undefined) throw failed(`failed to allocate a nodePort: range ${from}-${to} is full`);

@@ -11,17 +11,20 @@ const COLON = 0x3a;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
-/** Undefined: the bytes have another form than we write, and must be decoded. */
+/**
+ * Matches a stored value against a field selector. Returns undefined if the bytes are not in the form that we write,
+ * and must be decoded.
+ */
 export type FieldSkimmer = (value: Value) => boolean | undefined;
 
 /** Members to read; `true` means the whole value. */
 type Wanted = Map<string, Wanted | true>;
 
 /**
- * First it searches for the member in the form in which
- * it would be written, `"nodeName":"n1"`. Without that text the field cannot have the value, which settles most objects of a
- * LIST. In the others it walks to the members that the selector names and skips the rest.
- * Only for bytes in the version that the selector means.
+ * Creates a matcher that works on stored bytes. It first searches for the member as it would be written,
+ * `"nodeName":"n1"`. Without that text the field cannot have the value, which settles most objects of a LIST. In the
+ * remaining objects it walks to the members that the selector names and skips the rest. It works only for bytes in the
+ * version that the selector refers to.
  */
 export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   const searches = fields.terms.map((term) => ({ equal: term.equal, texts: textsOf(term) }));
@@ -45,24 +48,31 @@ export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   };
 }
 
-/** The fields that `skimOutline` reads beside the labels. A Secret can be selected by no others. */
+/** The fields that `skimOutline` reads besides the labels. A Secret cannot be selected by any others. */
 export const OUTLINE_FIELDS: readonly string[] = ['metadata.name', 'metadata.namespace', 'type'];
 const OUTLINE: Wanted = new Map();
 for (const path of [...OUTLINE_FIELDS, 'metadata.labels']) want(OUTLINE, path.split('.'));
 
-/** The object with only its labels and OUTLINE_FIELDS; undefined: the bytes have another form than we write. */
+/**
+ * Returns the object with only its labels and `OUTLINE_FIELDS`; undefined if the bytes are not in the form that we
+ * write.
+ */
 export function skimOutline(bytes: Uint8Array): object | undefined {
   return project({ bytes: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), at: 0 }, OUTLINE);
 }
 
-/** Every object whose field has this value contains one of these texts; undefined if there is no such text. */
+/**
+ * Returns texts of which every object with this field value contains at least one; undefined if there are no such
+ * texts.
+ */
 function textsOf({ path, value }: FieldTerm): Buffer[] | undefined {
-  // The value of a list is joined from its members.
+  // There is no text to search for if the value is joined from a list's members, or if an absent field also matches.
   if (path === 'status.podIPs' || value === absentFieldValue(path) || value === '') return undefined;
   return fieldPaths(path).flatMap((steps) => {
     const key = `${JSON.stringify(steps.at(-1))}:`;
     const texts = [Buffer.from(key + JSON.stringify(value))];
-    // Numbers, words and structures have the same text in JSON and in the comparison.
+    // Numbers, booleans and structures have the same text in JSON as in the comparison, so the unquoted form is
+    // searched too.
     if (/^[-\d{[tf]/.test(value)) texts.push(Buffer.from(key + value));
     return texts;
   });
@@ -85,7 +95,9 @@ interface Walk {
   at: number;
 }
 
-/** Reads the wanted members of the object that begins here; undefined: the bytes have another form than we write. */
+/**
+ * Reads the wanted members of the object that starts here; undefined if the bytes are not in the form that we write.
+ */
 function project(walk: Walk, wanted: Wanted): Record<string, unknown> | undefined {
   const { bytes } = walk;
   const found = Object.create(null) as Record<string, unknown>;

@@ -15,10 +15,13 @@ const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
-/** `labels":` */
+/** The bytes of `labels":`, to search for. */
 const LABELS = new TextEncoder().encode('labels":');
 
-/** `known: false`: the bytes have another form than we write, and must be decoded. */
+/**
+ * The labels read from stored bytes. `known: false` means that the bytes are not in the form that we write, and must be
+ * decoded.
+ */
 export type Skimmed = { known: true; labels: Labels | undefined } | { known: false };
 
 const UNKNOWN: Skimmed = { known: false };
@@ -52,10 +55,10 @@ export function skimLabels({ bytes, revisionAt, revisionLength }: Value): Skimme
   return bytes[at] === CLOSE_BRACE ? NONE : UNKNOWN;
 }
 
-/** `{"resourceVersion":"` */
+/** The bytes with which stored metadata starts. */
 const META_START = new TextEncoder().encode('{"resourceVersion":"');
 
-/** The bytes of `metadata`; undefined: the bytes have another form than we write. */
+/** Returns the bytes of `metadata`; undefined if the bytes are not in the form that we write. */
 export function skimMetadata({ bytes, revisionAt }: Value): Uint8Array | undefined {
   const from = revisionAt - META_START.length;
   for (let i = 0; i < META_START.length; i += 1) if (bytes[from + i] !== META_START[i]) return undefined;
@@ -63,11 +66,14 @@ export function skimMetadata({ bytes, revisionAt }: Value): Uint8Array | undefin
   return end < 0 ? undefined : bytes.subarray(from, end);
 }
 
-/** The search includes the start of the list, since a label may have this name. */
+/** The pattern includes the opening bracket of the list, since a label may also be named managedFields. */
 const BOOKS = new TextEncoder().encode(',"managedFields":[');
 const { indexOf } = Buffer.prototype;
 
-/** The place of `managedFields`, the last member of `metadata`, with the comma before it; undefined if there are none. */
+/**
+ * Returns the byte range of `managedFields`, the last member of `metadata`, including the comma before it; undefined if
+ * there are none.
+ */
 export function skimManagedFields({ bytes, revisionAt }: Value): { from: number; to: number } | undefined {
   const from = indexOf.call(bytes, BOOKS, revisionAt);
   const to = from < 0 ? -1 : valueEnd(bytes, from + BOOKS.length - 1);
@@ -79,10 +85,12 @@ function isLabels(bytes: Uint8Array, at: number): boolean {
   return true;
 }
 
-/** Strings up to this many bytes are searched here; for longer ones the native search is faster than its call costs. */
+/**
+ * Strings up to this many bytes are scanned in a loop; for longer ones the native search is worth the cost of its call.
+ */
 const SHORT_STRING_BYTES = 40;
 
-/** The place after the string that begins at `at`; negative: the string does not end. */
+/** Returns the offset after the JSON string that starts at `at`; negative if the string is unterminated. */
 export function stringEnd(bytes: Uint8Array, at: number): number {
   let end = at + 1;
   for (const short = at + SHORT_STRING_BYTES; end < short;) {
@@ -99,7 +107,10 @@ export function stringEnd(bytes: Uint8Array, at: number): number {
   }
 }
 
-/** The place after the value that begins at `at`, in JSON without spaces; negative: the value does not end. */
+/**
+ * Returns the offset after the value that starts at `at`, in JSON without spaces; negative if the value is
+ * unterminated.
+ */
 export function valueEnd(bytes: Uint8Array, at: number): number {
   if (bytes[at] === QUOTE) return stringEnd(bytes, at);
   let depth = 0;
@@ -112,7 +123,7 @@ export function valueEnd(bytes: Uint8Array, at: number): number {
     }
     if (code === OPEN_BRACE || code === OPEN_BRACKET) depth += 1;
     else if (code === CLOSE_BRACE || code === CLOSE_BRACKET) {
-      if (depth === 0) return place; // The enclosing value ends the number or word.
+      if (depth === 0) return place; // A number or literal ends where its enclosing value ends.
       depth -= 1;
       if (depth === 0) return place + 1;
     } else if (code === COMMA && depth === 0) return place;

@@ -1,13 +1,15 @@
 /**
- * The quota of the whole store. Every server holds the state in memory, so a state that grows without a limit ends with all of them
- * killed at once, and again after each restart.
+ * Enforces the size quota of the whole store. Every server holds the state in memory, so unlimited growth would get all
+ * servers killed at once, and again after each restart.
  *
- * A write is checked before it is proposed, never when it is applied: replicas would otherwise have to agree on the quota. So the
- * writes that other servers have under way are not counted, and the state may pass a limit by those.
+ * A write is checked before it is proposed, never when it is applied, because replicas would otherwise have to agree on
+ * the quota. In-flight writes on other servers are therefore not counted, and the state may exceed a limit by their
+ * size.
  *
- * A full store still lets the cluster run and be emptied. Deletions and writes that do not grow the state always pass. Small writes
- * may use a reserve, the more of it the more depends on them, so that no flood of one class takes the room of the next.
- * Read next: store-usage.ts (who takes the room), cluster/store-limit.ts (where the quota comes from).
+ * A full store still lets the cluster run and lets users free space. Deletions and writes that do not grow the state
+ * always pass. Small writes may use a reserve above the quota. The more important a class of writes is, the more of the
+ * reserve it may use, so that a flood in one class cannot starve the next.
+ * Read next: store-usage.ts (what uses the space), cluster/store-limit.ts (where the quota comes from).
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -20,24 +22,36 @@ import { mebibytes } from './store-usage.ts';
 
 export interface StoreLimit {
   quotaBytes: number;
-  /** The reserve lies above this: the quota, or the size of a state that was larger when it got its quota. */
+  /**
+   * The size at which the reserve starts: the quota, or the size of the state if it was already larger when the quota
+   * was set.
+   */
   reserveFromBytes: number;
-  /** The server that allows least. */
+  /** The server with the lowest limit. */
   server: string;
 }
 
-/** From this part of the quota on, the cluster reports a problem. */
+/** The fraction of the quota at which the cluster starts to report a problem. */
 export const WARNING_PART = 0.7;
-/** The reserve, as a part of the quota. */
+/** The size of the reserve, as a fraction of the quota. */
 export const RESERVE_PART = 1 / 4;
-/** Above the warning level, Events may take this part of the quota: a flood of them must not stop all other writes. */
+/**
+ * The fraction of the quota that Events may use once the store is above the warning level. A flood of Events must not
+ * block all other writes.
+ */
 const EVENTS_PART = 1 / 4;
 const EVENTS = { from: '/registry/core/events/', to: '/registry/core/events0' };
-/** The growth of a small write of the cluster's own, such as a Pod with sidecars or a full EndpointSlice. */
+/**
+ * The largest growth that counts as a small write by a cluster component, such as a Pod with sidecars or a full
+ * EndpointSlice.
+ */
 const OWN_SMALL_BYTES = 64 * 1024;
-/** The growth of a user's small change, such as another image or number of replicas. */
+/** The largest growth that counts as a small change by a user, such as a new image or replica count. */
 const USER_SMALL_BYTES = 4 * 1024;
-/** The limit is derived from the records of all nodes, and changes only when a server starts or leaves. */
+/**
+ * How long the limit is cached. It is derived from the records of all nodes, and changes only when a server starts or
+ * leaves.
+ */
 const LIMIT_KEPT_MS = 1000;
 
 interface QuotaPorts {
@@ -52,9 +66,9 @@ interface Writer {
 }
 
 export interface Reservation {
-  /** By the place of the plan, in ascending order. */
+  /** The errors of the rejected plans, keyed by the index of the plan, in ascending order. */
   refusals: ReadonlyMap<number, ApiError>;
-  /** The other plans have been applied, or have failed. */
+  /** Releases the reserved space. Call it once the accepted plans have been applied or have failed. */
   release(): void;
 }
 
@@ -63,21 +77,21 @@ const NO_REFUSALS: Reservation['refusals'] = new Map();
 export class StoreQuota {
   readonly #ports: QuotaPorts;
   #known: { limit: StoreLimit | undefined; untilMs: number } = { limit: undefined, untilMs: -Infinity };
-  /** What the writes under way on this server may add. */
+  /** The number of bytes that in-flight writes on this server may add. */
   #pendingBytes = 0;
 
   constructor(ports: QuotaPorts) {
     this.#ports = ports;
   }
 
-  /** Reserves room for the plans that fit, and refuses the others. */
+  /** Reserves space for the plans that fit, and rejects the others. */
   reserve(plans: readonly Plan[], writer: Writer): Reservation {
     const view = this.#ports.reader.local();
     const limit = this.#limit(view);
     const usedBytes = view.storedBytes + this.#pendingBytes;
     let bytes = plans.reduce((sum, plan) => sum + writtenBy(plan), 0);
     let refusals = NO_REFUSALS;
-    // Far from the quota, nobody has to look up what the writes replace.
+    // Well below the quota, there is no need to look up the size of the values that the writes replace.
     if (limit !== undefined && usedBytes + bytes > limit.quotaBytes * WARNING_PART) {
       const refused = new Map<number, ApiError>();
       bytes = 0;
@@ -108,7 +122,10 @@ function writtenBy({ operations }: Plan): number {
   return bytes;
 }
 
-/** The digits of revisions are left out: a Lease does not grow when its revision gets another one. */
+/**
+ * Returns the number of bytes by which a plan grows the state. Revision digits are not counted, so a Lease does not
+ * grow when its revision gains a digit.
+ */
 function growthOf(plan: Plan, view: StoreView): number {
   if (plan.outcome === 'removed') return 0;
   let bytes = writtenBy(plan);
@@ -120,7 +137,7 @@ function growthOf(plan: Plan, view: StoreView): number {
   return bytes;
 }
 
-/** The size up to which this write may take the state. */
+/** Returns the maximum state size that this write may reach. */
 function ceilingOf(
   { plan, growth, writer, view }: { plan: Plan; growth: number; writer: Writer; view: StoreView },
   { quotaBytes, reserveFromBytes }: StoreLimit,
@@ -134,9 +151,10 @@ function ceilingOf(
     if (view.storedBytesIn(EVENTS) > EVENTS_PART * quotaBytes) return WARNING_PART * quotaBytes;
     return isOwn ? withReserve(1 / 4) : quotaBytes;
   }
-  // Heartbeats, leader elections and statuses.
+  // Heartbeats, leader elections and status updates may use the whole reserve.
   if (isLease(plan) ? isOwn || (isSmall && !isNew) : isOwn && !isNew) return withReserve(1);
-  // Pods that replace others, and what serves them.
+  // Other small writes by cluster components, such as replacement Pods and their supporting objects, may use three
+  // quarters.
   if (isOwn) return withReserve(3 / 4);
   return isSmall && !isNew ? withReserve(1 / 2) : quotaBytes;
 }
@@ -147,7 +165,10 @@ const isLease = ({ resource }: Plan): boolean =>
 const isEvent = ({ resource }: Plan): boolean =>
   resource.resource === 'events' && (resource.group === '' || resource.group === 'events.k8s.io');
 
-/** Controllers, scheduler, kubelets and the servers' own parts. A restore writes for a user. */
+/**
+ * Whether the writer is a controller, the scheduler, a kubelet or a server component. A restore counts as a user's
+ * write.
+ */
 function isClusterItself({ identity, isRestored }: Writer): boolean {
   const user = identity?.user ?? '';
   const isOthers = user.startsWith('system:serviceaccount:') || user === 'system:anonymous';

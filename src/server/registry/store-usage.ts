@@ -1,22 +1,27 @@
-/** Finds what takes the room in the store: the kind and namespace with most bytes. It reads keys and sums, and no value. */
+/**
+ * Finds the kind and namespace that use the most space in the store. It reads only keys and size totals, never values.
+ */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Slices } from '#src/base/slices.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 
-/** The objects of one resource in one namespace. */
+/** The space used by the objects of one resource in one namespace. */
 export interface StoreShare {
-  /** As kubectl takes it: `secrets`, `widgets.example.com`. */
+  /** The resource name in kubectl's notation: `secrets`, `widgets.example.com`. */
   resource: string;
-  /** Undefined for a resource without namespaces. */
+  /** The namespace, or undefined for a cluster-scoped resource. */
   namespace: string | undefined;
   bytes: number;
 }
 
 const OBJECTS = { from: '/registry/', to: '/registry0' };
-/** Shares that are summed before other work may run. */
+/** The number of shares that are summed before yielding to other work. */
 const SLICE_SHARES = 256;
 
-/** Undefined when there are no objects. `view` must be the store as it is: the registry's would decrypt. */
+/**
+ * Returns the largest share, or undefined if there are no objects. `view` must be the raw store view, because the
+ * registry's view would decrypt values.
+ */
 export async function largestShare(view: StoreView, clock: Clock): Promise<StoreShare | undefined> {
   const slices = new Slices(clock, SLICE_SHARES);
   let largest: StoreShare | undefined;

@@ -1,7 +1,7 @@
 /**
- * Finds the stored objects that writes are checked against: policies, webhooks, quotas, limits, classes, accounts. Each version is
- * decoded once, and a result is reused as long as the store has not changed, since every write of a batch asks the same. The
- * objects are shared: never change one.
+ * Finds the stored objects that writes are checked against: policies, webhooks, quotas, limits, classes and accounts.
+ * Each version is decoded once, and a result is reused until the store changes, because every write of a batch makes
+ * the same lookups. The returned objects are shared and must not be modified.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -19,7 +19,10 @@ export class Lookups {
     this.#decoded = decoded;
   }
 
-  /** In the order of their keys. Rules must all be applied, so only a caller that reports a longer list may name `most`. */
+  /**
+   * Returns the objects of a kind in key order. Admission must apply every rule, so only a caller that reports an
+   * overlong list may set the limit `most`.
+   */
   all(
     view: StoreView,
     kind: Kind,

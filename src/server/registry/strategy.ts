@@ -28,13 +28,16 @@ import type { NamedObject } from './raw.ts';
 export interface StrategyRequest {
   identity: Identity;
   nowMs: number;
-  /** '' for the object itself. */
+  /** The subresource being written, or '' for the object itself. */
   subresource: string;
 }
 
 interface Strategy {
   create?: (object: never, request: StrategyRequest) => void;
-  /** `updated` already has the status, or the spec, of `current` where the write may not change it. */
+  /**
+   * Prepares an update. If the write may not change the status or the spec, `updated` already has that part from
+   * `current`.
+   */
   update?: (updated: never, current: never, request: StrategyRequest) => void;
 }
 
@@ -57,7 +60,7 @@ const STRATEGIES: Record<string, Strategy> = {
   'certificates.k8s.io/v1 CertificateSigningRequest': { create: setRequester, update: keepRequest },
 };
 
-/** create.ts sets the status of these kinds. */
+/** The kinds whose initial status is set by create.ts. */
 const OWN_STATUS: ReadonlySet<string> = new Set([
   'v1 Namespace',
   'v1 Node',
@@ -71,7 +74,7 @@ function keyOf(kind: Kind): string {
   return `${kind.apiVersion} ${kind.kind}`;
 }
 
-/** Changes the object in place. */
+/** Applies the create strategy of the kind. Modifies the object in place. */
 export function prepareForCreate(kind: Kind, object: NamedObject, request: StrategyRequest): void {
   if (kind.hasStatus && !OWN_STATUS.has(keyOf(kind))) resetStatus(kind, object as NamedObject & { status?: unknown });
   const create = STRATEGIES[keyOf(kind)]?.create as
@@ -80,7 +83,7 @@ export function prepareForCreate(kind: Kind, object: NamedObject, request: Strat
   create?.(object, request);
 }
 
-/** Changes `updated` in place, never `current`. */
+/** Applies the update strategy of the kind. Modifies `updated` in place, never `current`. */
 export function prepareForUpdate(
   kind: Kind,
   updated: NamedObject,
@@ -93,7 +96,10 @@ export function prepareForUpdate(
   update?.(updated, current, request);
 }
 
-/** Replaces the sent status by an empty one: with the fields that Go always writes, and the first phase of a volume. */
+/**
+ * Replaces the submitted status with an empty one, which has only the fields that Go always serializes and the initial
+ * phase of a volume.
+ */
 function resetStatus(kind: Kind, object: { status?: unknown }): void {
   const type = findType(kind.typeName)?.byName.get('status')?.type;
   // The type table has no custom resources: their status is removed.
@@ -102,7 +108,8 @@ function resetStatus(kind: Kind, object: { status?: unknown }): void {
     return;
   }
   const status = { ...decodeObject({}, type, { fieldValidation: 'Ignore' }).object };
-  // These fields are optional but always written: a budget reports that it allows 0 disruptions.
+  // These fields are optional but always serialized: for example, a PodDisruptionBudget reports that it allows 0
+  // disruptions.
   for (const { name, type: leaf, shape, omitEmpty, pointer } of fieldsOf(type)) {
     if (omitEmpty || pointer || status[name] !== undefined) continue;
     if (shape === 'list') status[name] = [];
@@ -114,7 +121,9 @@ function resetStatus(kind: Kind, object: { status?: unknown }): void {
   object.status = status;
 }
 
-/** Sets the first status: phase, quality of service, and the condition of a Pod with scheduling gates. */
+/**
+ * Sets the initial status of a Pod: its phase, its QoS class and, if it has scheduling gates, the matching condition.
+ */
 function startPod(pod: Pod, { nowMs }: StrategyRequest): void {
   mergeMatchLabelKeys(pod);
   copyAppArmorAnnotations(pod);
@@ -139,7 +148,10 @@ function profileOf(annotation: string | undefined): { type: string; localhostPro
   return name === undefined ? undefined : { type: 'Localhost', localhostProfile: name };
 }
 
-/** The deprecated annotation of a container becomes its field, unless the Pod's own profile says the same (KEP-24). */
+/**
+ * Copies each container's deprecated AppArmor annotation into its field, unless the Pod-level profile is the same
+ * (KEP-24).
+ */
 function copyAppArmorAnnotations({ metadata: { annotations }, spec }: Pod): void {
   if (annotations === undefined || spec === undefined || spec.os?.name === 'windows') return;
   for (const container of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
@@ -149,18 +161,22 @@ function copyAppArmorAnnotations({ metadata: { annotations }, spec }: Pod): void
   }
 }
 
-/** Kubernetes has had no dynamic configuration of kubelets since 1.24. */
+/** Drops `configSource`, because Kubernetes removed dynamic kubelet configuration in 1.24. */
 function dropConfigSource({ spec }: { spec?: { configSource?: unknown } }): void {
   delete spec?.configSource;
 }
 
-/** The default of the former type is not left behind in a Service that becomes an ExternalName. */
+/**
+ * Drops the `internalTrafficPolicy` left over from the previous type when a Service becomes an ExternalName Service.
+ */
 function dropTrafficPolicy({ spec }: Service, { spec: before }: Service): void {
   if (spec?.type !== 'ExternalName' || before?.type === 'ExternalName') return;
   if (spec.internalTrafficPolicy === before?.internalTrafficPolicy) delete spec.internalTrafficPolicy;
 }
 
-/** An account can only name Secrets of its own namespace. */
+/**
+ * Keeps only the names of Secret references, because a ServiceAccount can refer only to Secrets in its own namespace.
+ */
 function keepSecretNames(account: { secrets?: { name?: string }[] }): void {
   if (account.secrets !== undefined) account.secrets = account.secrets.map(({ name }) => (name ? { name } : {}));
 }
@@ -170,12 +186,15 @@ function typeClaimTemplates({ spec }: StatefulSet): void {
     Object.assign(claim, { apiVersion: 'v1', kind: 'PersistentVolumeClaim' });
 }
 
-/** The field cannot be written through discovery.k8s.io/v1. */
+/** Drops `deprecatedTopology`, which cannot be written through discovery.k8s.io/v1. */
 function dropTopology({ endpoints = [] }: { endpoints?: { deprecatedTopology?: unknown }[] }): void {
   for (const endpoint of endpoints) delete endpoint.deprecatedTopology;
 }
 
-/** The toleration of a taint counts from this time, so a driver that sends the same taint again keeps it. */
+/**
+ * Sets `timeAdded` on device taints. Toleration periods count from this time, so it is preserved when a driver sends
+ * the same taint again.
+ */
 function stampTaints(slice: ResourceSlice, current: ResourceSlice | undefined, nowMs: number): void {
   for (const { name, taints = [] } of slice.spec?.devices ?? [])
     for (const taint of taints) {
@@ -185,13 +204,13 @@ function stampTaints(slice: ResourceSlice, current: ResourceSlice | undefined, n
     }
 }
 
-/** The selector uses the uid of the Job, which no other Job has, unless the user chooses a selector. */
+/** Generates a selector from the Job's unique uid, unless the user sets `manualSelector`. */
 function generateSelector(job: Job): void {
   const spec = job.spec;
   if (spec?.template === undefined || spec.manualSelector === true) return;
   const { name = '', uid = '' } = job.metadata;
   const labels = { ...spec.template.metadata?.labels };
-  // A label with another value stays, so that validation refuses it.
+  // An existing label with a different value is kept, so that validation rejects it.
   for (const key of ['job-name', JOB_NAME_LABEL]) labels[key] ??= name;
   for (const key of ['controller-uid', JOB_UID_LABEL]) labels[key] ??= uid;
   spec.template.metadata = { ...spec.template.metadata, labels };
@@ -214,7 +233,7 @@ function startTemplateGeneration(object: DaemonSet): void {
   setTemplateGeneration(object, 1);
 }
 
-/** Counts the changes of the template; a client cannot set the number. */
+/** Increments the template generation of a DaemonSet when its template changes. A client cannot set the number. */
 function countTemplateGeneration(updated: DaemonSet, current: DaemonSet): void {
   const before = Number(current.metadata.annotations?.[TEMPLATE_GENERATION] ?? 1);
   const changed = !deepEqual(updated.spec?.template, current.spec?.template);
@@ -245,7 +264,7 @@ function normalizeDataSources(claim: PersistentVolumeClaim): void {
   }
 }
 
-/** The status of a device is removed when the claim gives the device back. */
+/** Removes the status of each device that is no longer allocated to the claim. */
 function forgetReturnedDevices(updated: ResourceClaim, current: ResourceClaim, { subresource }: StrategyRequest): void {
   const { devices, ...status } = updated.status ?? {};
   if (subresource !== 'status' || devices === undefined) return;
@@ -259,7 +278,7 @@ function forgetReturnedDevices(updated: ResourceClaim, current: ResourceClaim, {
   updated.status = kept.length === 0 ? status : { ...status, devices: kept };
 }
 
-/** The username, groups and uid of a request are those of its sender. */
+/** Sets the username, groups and uid of a CertificateSigningRequest to those of the caller. */
 function setRequester(object: CertificateSigningRequest, { identity }: StrategyRequest): void {
   const { username: _user, uid: _uid, groups: _groups, extra: _extra, ...spec } = object.spec ?? {};
   object.spec = {
@@ -274,8 +293,9 @@ function setRequester(object: CertificateSigningRequest, { identity }: StrategyR
 const VERDICTS = ['Approved', 'Denied'];
 
 /**
- * The spec never changes. A write of `approval` changes conditions only; a write of `status` changes all but the verdicts,
- * which validation checks.
+ * Restricts updates of a CertificateSigningRequest. The spec never changes. A write to `approval` changes only
+ * conditions. A write to `status` changes everything except the Approved and Denied conditions, which validation
+ * checks.
  */
 function keepRequest(
   updated: CertificateSigningRequest,

@@ -1,6 +1,6 @@
 /**
- * metrics.k8s.io: the resource usage of nodes and Pods. The nodes are asked at each request, and nothing is stored. The store
- * says which objects exist. Objects that their node has not measured are left out.
+ * Serves metrics.k8s.io: the resource usage of nodes and Pods. The nodes are queried on each request, and nothing is
+ * stored. The store determines which objects exist. Objects that their node has not measured are omitted.
  */
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -32,7 +32,10 @@ export async function getMetrics(
   throw notFound({ group: GROUP, version: kind.version, resource: kind.kind.toLowerCase() }, shown);
 }
 
-/** Selectors match the labels and names of the measured objects. There are no pages, as with metrics-server. */
+/**
+ * Lists metrics. Selectors match the labels and names of the measured objects. As with metrics-server, there is no
+ * pagination.
+ */
 export async function listMetrics(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
   // Metrics have no other fields that a selector could name.
   selectionOf(kind, options);
@@ -55,7 +58,7 @@ function measuredKind(kind: Kind): Kind {
   return kind.namespaced ? PODS : NODES;
 }
 
-/** Asks every node once, all at the same time. */
+/** Collects the usage of the objects, querying each node once and all nodes in parallel. */
 async function measure(core: RegistryCore, kind: Kind, objects: NamedObject[]): Promise<KubeObject[]> {
   const nodeOf = (object: NamedObject): string =>
     (kind.namespaced ? (object as Pod).spec?.nodeName : object.metadata.name) ?? '';

@@ -1,6 +1,6 @@
 /**
- * All verbs on all kinds for one identity: each checks the permission and then plans or reads. The HTTP side calls them with
- * bytes; `Client` has the same verbs with objects.
+ * All API verbs on all kinds, bound to one identity. Each verb checks the permission and then plans a write or reads.
+ * The HTTP layer calls them with bytes, and `Client` offers the same verbs with objects.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
@@ -30,32 +30,41 @@ import type { RawWatch } from './watch.ts';
 
 export interface Verbs {
   readonly identity: Identity;
-  /** Milliseconds since a quorum last confirmed the local state, which answers reads at resourceVersion=0; undefined: never. */
+  /**
+   * The milliseconds since a quorum last confirmed the local state, which serves reads at resourceVersion=0. Undefined
+   * if no quorum ever did.
+   */
   stateAgeMs(): number | undefined;
-  /** @throws ApiError 403 when this identity has no permission. */
+  /** Checks a permission. @throws ApiError 403 if this identity does not have it. */
   require: RequirePermission;
   get(kind: Kind, place: Place & { resourceVersion?: string | undefined }): Promise<RawObject>;
-  /** The Scale of the object. */
+  /** Returns the Scale subresource of the object. */
   getScale(kind: Kind, place: Place): Promise<KubeObject>;
   list(kind: Kind, options: ListOptions): Promise<RawList>;
   watch(kind: Kind, options: WatchOptions): Promise<RawWatch>;
   write(write: Write, options?: WriteOptions): Promise<WriteAnswer>;
-  /** Independent writes in one proposal, with one result for each, in order. */
+  /** Commits independent writes in one proposal, and returns one result for each, in order. */
   writeAll(writes: readonly Write[], options?: WriteOptions): Promise<Committed[]>;
-  /** Admission of exec, attach, portforward and proxy with the given options. */
+  /** Runs admission for exec, attach, portforward or proxy with the given options. */
   connect(kind: Kind, place: Place, options: KubeObject): Promise<Connected>;
-  /** POST serviceaccounts/NAME/token. */
+  /** Handles POST serviceaccounts/NAME/token. */
   requestToken(
     kind: Kind,
     place: Place,
     request: TokenRequest,
     options: WriteOptions,
   ): Promise<TokenRequest & { warnings: string[] }>;
-  /** Returns the deleted objects as they were, without those that others deleted meanwhile. */
+  /**
+   * Deletes the selected objects and returns their last state. Objects that another client deleted meanwhile are
+   * omitted.
+   */
   deleteCollection(kind: Kind, selection: ListOptions, options: DeleteOptions): Promise<Deleted>;
 }
 
-/** As in Kubernetes, a Namespace is in itself: a RoleBinding there may give rights on it. Lists of namespaces are nowhere. */
+/**
+ * Returns the namespace in which a request is authorized. As in Kubernetes, a Namespace counts as being inside itself,
+ * so a RoleBinding there may grant permissions on it. Listing Namespaces is cluster-scoped.
+ */
 function homeOf(kind: Kind, verb: string, place: { namespace?: string | undefined; name?: string | undefined }) {
   if (kind.namespaced) return place.namespace;
   return isNamespaceKind(kind) && verb !== 'list' && verb !== 'watch' ? place.name : undefined;
@@ -77,7 +86,7 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
     });
   };
   const plan = plannerOf(core, identity, require);
-  /** A refusal before the plan concerns one write of several. */
+  /** An error during planning fails only that one write of the batch. */
   const tryPlan = (write: Write, options: WriteOptions): Planner | ApiError => {
     try {
       return plan(write, options);
@@ -141,8 +150,9 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
 }
 
 /**
- * The name and the node that the field selector of a list or watch requires: a permission for that object, or that of that node, is
- * then enough. `kubectl wait`, `rollout status` and informers for one Secret depend on this.
+ * Returns the object name and the node that the field selector of a list or watch requires. Permission for that object,
+ * or the permission of that node, is then enough. `kubectl wait`, `rollout status` and informers for a single Secret
+ * depend on this.
  */
 function selectedBy(kind: Kind, { namespace, fieldSelector = '' }: ListOptions): Parameters<RequirePermission>[2] {
   if (!fieldSelector.includes('metadata.name') && !fieldSelector.includes('spec.nodeName')) return { namespace };
@@ -156,13 +166,13 @@ function selectedBy(kind: Kind, { namespace, fieldSelector = '' }: ListOptions):
   }
 }
 
-/** A client that writes a scale gets the Scale as the answer. */
+/** Converts the result of a write to the scale subresource into the Scale that the client expects. */
 function asScale(core: RegistryCore, { resource }: { resource: ResourceRef }, answer: WriteAnswer): WriteAnswer {
   const { object, outcome, warnings } = answer;
   return { object: scaleOf(object, requireKind(core, resource)), outcome, warnings };
 }
 
-/** A review is answered and not stored. */
+/** Evaluates a review and returns the result without storing it. */
 async function answered(
   core: RegistryCore,
   identity: Identity,

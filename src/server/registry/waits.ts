@@ -1,7 +1,10 @@
 /** The time that a request spends waiting for other servers. */
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** Measures how long one request has waited for others, e.g. webhooks: latency objectives of the server leave this time out. */
+/**
+ * Measures how long one request has waited for other servers, such as webhooks. The server's latency objectives exclude
+ * this time.
+ */
 export class Waits {
   readonly #clock: Clock;
   #open = 0;
@@ -12,7 +15,7 @@ export class Waits {
     this.#clock = clock;
   }
 
-  /** Waits at the same time count once. */
+  /** Adds the time that a promise is pending. Overlapping waits are counted once. */
   async during<T>(waiting: Promise<T>): Promise<T> {
     if (this.#open === 0) this.#sinceMs = this.#clock.monotonicMs();
     this.#open += 1;

@@ -1,7 +1,7 @@
 /**
- * WATCH: first ADDED for every present object, then the events that the selection sees, in the order of their revisions,
- * bookmarks, and a clean end at the timeout. The reader pulls events. A slow reader fills only the bounded queue of the store,
- * which then ends the watch.
+ * Implements WATCH: first an ADDED event for every existing object, then the matching events in revision order, with
+ * bookmarks and a clean end at the timeout. The reader pulls events. A slow reader fills only the store's bounded
+ * queue, and the store then ends the watch.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
@@ -17,29 +17,34 @@ import { expired, tooOldRevision } from './refusals.ts';
 import { SharedSlices } from '#src/base/shared-slices.ts';
 
 export type RawWatchEvent =
-  /** `previous`: what it was, where the watch has no selection. */
+  /** `previous` is the object before a modification. It is set only if the watch has no selector. */
   | { type: 'ADDED' | 'MODIFIED' | 'DELETED'; object: RawObject; previous?: RawObject }
   | { type: 'BOOKMARK'; revision: number; initialEventsEnd: boolean };
 
 export interface RawWatch {
   /** The next events, at least one; undefined when the watch has ended (timeout, cancel). @throws ApiError 410 Expired. */
   next(): Promise<RawWatchEvent[] | undefined>;
-  /** As in `ObjectWatch` (client.ts). */
+  /** Requests a bookmark event. See `ObjectWatch` in client.ts. */
   requestBookmark(): void;
   cancel(): void;
 }
 
 /** Kubernetes sends a bookmark about once a minute. */
 export const BOOKMARK_INTERVAL_MS = 60_000;
-/** A last bookmark comes this long before the timeout, so that the next watch starts where this one ended. */
+/** How long before the timeout a final bookmark is sent, so that the next watch starts where this one ended. */
 export const LAST_BOOKMARK_MS = 2_000;
-/** A watch with this many waiting events is cut; the client resumes from its last revision. */
+/**
+ * The maximum size of a watch's queued events. Beyond it the watch is closed, and the client resumes from its last
+ * revision.
+ */
 export const WATCH_QUEUE_BYTES_MAX = 8 * 1024 * 1024;
-/** Initial objects are selected in lots of this many bytes, so that a large selection does not hold the loop. */
+/**
+ * Initial objects are filtered in batches of this many bytes, so that a large selection does not block the event loop.
+ */
 const INITIAL_LOT_BYTES = 256 * 1024;
-/** Watches that continue in one turn: they select, encode once, and write. */
+/** The number of watches that are resumed per event-loop turn to filter, encode and write their events. */
 export const WATCHES_A_TURN = 96;
-/** Events that are decoded for a selection in one turn. */
+/** The number of events that are decoded for a selector per event-loop turn. */
 const SELECT_LOT_EVENTS = 256;
 const SELECT_LOT_BYTES = 1024 * 1024;
 
@@ -91,8 +96,8 @@ function watchStore(view: StoreView, range: { from: string; to: string }, afterR
 }
 
 /**
- * The event as the selection sees it: an object that enters the selection is ADDED, an object that leaves it is DELETED with its
- * new state.
+ * Translates a store event for a selector. An object that starts to match is reported as ADDED, and one that stops
+ * matching as DELETED.
  */
 export function selectEvent(
   core: RegistryCore,
@@ -125,21 +130,21 @@ export function selectEvent(
 }
 
 /**
- * The definition of the custom resource has changed, and its old schema would cut new fields from the events. The watch ends,
- * as in Kubernetes, and the client continues from the last event.
+ * Whether the CustomResourceDefinition has changed since the watch began. The old schema would prune new fields from
+ * the events, so the watch ends, as in Kubernetes, and the client resumes from the last event.
  */
 function isOutdated({ kinds }: RegistryCore, kind: Kind): boolean {
   if (kind.custom === undefined) return false;
   const now = kinds.find(kind)?.custom;
-  // When the definition is deleted with all its objects, their DELETED events are still given.
+  // When the definition is deleted with all its objects, their DELETED events are still delivered.
   return now !== undefined && !now.terminating && now.definedBy !== kind.custom.definedBy;
 }
 
 type Ending = { type: 'over' } | { type: 'failed'; error: unknown };
 
 /**
- * The watch of one reader. Its states: giving initial objects → following the store → ended. At most one read of the store is
- * under way. Its events wait in `ready` if a bookmark was given first.
+ * The watch of one reader. Its states are: delivering initial objects → following the store → ended. At most one read
+ * of the store is in flight. If a bookmark is delivered first, the events of that read wait in `ready`.
  */
 class PulledWatch implements RawWatch {
   readonly #core: RegistryCore;
@@ -156,14 +161,14 @@ class PulledWatch implements RawWatch {
   #reading = false;
   #ready: StoreEvent[] = [];
   /**
-   * The revision for a bookmark that is due. It is read in a turn of its own: otherwise events could have left the store and
-   * not be in `ready` yet, and a bookmark beyond them would lose them.
+   * The revision of a pending bookmark. It is read in a separate event-loop turn. Otherwise events could have left the
+   * store without being in `ready` yet, and a bookmark beyond them would make the client miss them.
    */
   #bookmarkDue: number | undefined;
-  /** All events up to this revision were given to the reader or did not match. */
+  /** All events up to this revision have been delivered to the reader or did not match. */
   #processed: number;
   #ending: Ending | undefined;
-  /** A bookmark is requested, and the store may still have events before it. */
+  /** Whether a bookmark has been requested. The store may still have events to deliver before it. */
   #bookmarkAsked = false;
   #wake: (() => void) | undefined;
 
@@ -241,7 +246,8 @@ class PulledWatch implements RawWatch {
 
   #answerSoon(): void {
     this.#core.clock.soon(() => {
-      // No read of the store waits, so that it may have more events. A read that waits calls this again.
+      // Unless a read is waiting on the store, the store may have more events. The next read that has to wait calls
+      // this method again.
       if (!this.#bookmarkAsked || !this.#reading) return;
       this.#bookmarkAsked = false;
       this.#bookmark();
@@ -309,7 +315,7 @@ class PulledWatch implements RawWatch {
           return;
         }
         for (const event of events) this.#ready.push(event);
-        // Thousands of watches may wait for the same event.
+        // Wake-ups are spread over event-loop turns, because thousands of watches may wait for the same event.
         this.#core.turns.take(() => this.#notify());
       },
       (error: unknown) => {

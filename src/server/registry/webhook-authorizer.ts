@@ -1,8 +1,8 @@
 /**
- * The webhook authorizer: a server outside of the cluster that is asked what neither roles nor fixed rules allow, by a
- * SubjectAccessReview. It can allow, never forbid: it is the last in line. Permissions are checked synchronously, so a refused
- * request waits for the answer and is then checked again (apiserver/exchange.ts); the answer is remembered for that. Source:
- * Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
+ * The webhook authorizer. It sends a SubjectAccessReview to an external server for requests that neither roles nor
+ * fixed rules allow. It runs last, so it can allow but never deny. Permissions are checked synchronously, so a rejected
+ * request waits for the webhook's response and is then checked again against the cached response
+ * (apiserver/exchange.ts). Source: Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -21,7 +21,7 @@ const WEBHOOK_DOWN: ExpiringProblemKind = {
 };
 
 const ANSWERS_MAX = 8192;
-/** Longer questions are not remembered in Kubernetes. Here they are not asked. */
+/** The maximum length of a review. Kubernetes does not cache longer reviews, and Kontiki does not send them. */
 const QUESTION_CHARACTERS_MAX = 10_000;
 
 export function createAccessWebhook(

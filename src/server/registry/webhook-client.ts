@@ -13,11 +13,11 @@ import { mayHaveLabels } from './skim-metadata.ts';
 export interface WebhookTarget {
   url?: string;
   service?: { namespace: string; name: string; path?: string; port?: number };
-  /** PEM in base64; without it the authorities of the system are trusted. */
+  /** The CA certificates, as base64-encoded PEM. If absent, the system's CAs are trusted. */
   caBundle?: string;
 }
 
-/** The size of one answer. */
+/** The maximum size of one webhook response. */
 export const WEBHOOK_ANSWER_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface WebhookCallOptions {
@@ -41,7 +41,7 @@ export async function callWebhook(
   }
 }
 
-/** POSTs JSON and returns the answer as it came. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
+/** POSTs JSON and returns the raw response. @throws Fault WEBHOOK_FAILED with the webhook and the reason. */
 export async function postToWebhook(
   core: WebhookContext,
   target: WebhookTarget,
@@ -77,8 +77,8 @@ export async function postToWebhook(
 }
 
 /**
- * Go's client joins the parts of a path: `//x/./y/` is asked as `/x/y`. Servers that know only that form would answer 404, or with a
- * redirection, which nobody follows.
+ * Normalizes the path of a URL as Go's client does: `//x/./y/` is requested as `/x/y`. A server that expects the
+ * normalized form would otherwise respond with 404 or with a redirect, which is not followed.
  */
 export function withCleanPath(url: string): string {
   const [, origin = url, path = '', query = ''] = /^([^:]+:\/\/[^/?#]*)([^?#]*)(.*)$/.exec(url) ?? [];
@@ -90,7 +90,7 @@ export function withCleanPath(url: string): string {
   return `${origin}/${parts.join('/')}${query}`;
 }
 
-/** Clients match the words of Go. */
+/** Describes a failed webhook call. A timeout uses Go's wording, because clients match on it. */
 export function whyNoAnswer(error: unknown): string {
   return isFault(error, 'HTTP_TIMEOUT') ? 'context deadline exceeded' : messageOf(error);
 }
@@ -109,7 +109,7 @@ function addressOf(core: WebhookContext, target: WebhookTarget): { url: string; 
   const { namespace, name, path = '/', port = 443 } = target.service;
   const { host, port: at } = endpointOf(core, { namespace, name, port });
   const shown = host.includes(':') ? `[${host}]` : host;
-  // The certificate names the Service, whichever Pod answers.
+  // The certificate is issued for the Service name, whichever Pod responds.
   return {
     url: `https://${shown}:${at}${path.startsWith('/') ? path : `/${path}`}`,
     serverName: `${name}.${namespace}.svc`,
@@ -119,8 +119,8 @@ function addressOf(core: WebhookContext, target: WebhookTarget): { url: string; 
 const kindOf = (group: string, resource: string): Kind => findKind({ group, version: 'v1', resource }) as Kind;
 
 /**
- * A ready endpoint of a Service in the local state, which also works on nodes without a service proxy. @throws when there is
- * none.
+ * Finds a ready endpoint of a Service in the local state, so that calls also work on nodes without a service proxy.
+ * @throws if there is none.
  */
 export function endpointOf(
   core: WebhookContext,

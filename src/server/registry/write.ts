@@ -1,6 +1,6 @@
 /**
- * The way of every write through the registry. create.ts, patch.ts and delete.ts say how their draft begins; the stages
- * below lead it to the plan that commit.ts proposes.
+ * The pipeline that every registry write passes through. create.ts, patch.ts and delete.ts build the initial draft, and
+ * the stages below turn it into the plan that commit.ts proposes.
  * Owns: the order of the stages, which is that of kube-apiserver.
  * Read next: admission/admission.ts, strategy.ts, metadata.ts, commit.ts.
  */
@@ -29,7 +29,8 @@ type Stage = (draft: Draft) => void | Promise<void>;
 
 const STAGES: readonly Stage[] = [
   fillDefaults,
-  // A writer owns what it has sent, and the defaults; nobody owns what admission and strategies add.
+  // The field manager owns the fields that it sent and the defaults. Fields added by admission and strategies have no
+  // owner.
   compareFields,
   mutateAsSent,
   applyStrategy,
@@ -41,7 +42,7 @@ const STAGES: readonly Stage[] = [
 /** A deletion has no new object that could be prepared, validated or managed. */
 const DELETION_STAGES: readonly Stage[] = [mutate, admit];
 
-/** The plan of a draft, from the stage `from` on. @throws ApiError. */
+/** Runs a draft through the stages, starting at index `from`, and returns its plan. @throws ApiError. */
 export function planWrite(draft: Draft, from = 0): Plan | Promise<Plan> {
   const stages = draft.operation === 'DELETE' ? DELETION_STAGES : STAGES;
   for (let at = from; at < stages.length; at += 1) {
@@ -65,7 +66,10 @@ function mutateAsSent(draft: Draft<AdmissionContext>): void | Promise<void> {
   return after(mutate(draft), () => (draft.asSent = undefined));
 }
 
-/** After mutating admission: what a LimitRange gives a Pod counts for its quality of service. */
+/**
+ * Applies the strategy of the kind. This runs after mutating admission, because the resources that a LimitRange adds to
+ * a Pod affect its QoS class.
+ */
 function applyStrategy(draft: Draft<Uses<'clock' | 'config' | 'random'>>): void {
   const { core, kind, result, old, identity, subresource } = draft;
   const request = { identity, nowMs: core.clock.wallMs(), subresource };
@@ -75,16 +79,16 @@ function applyStrategy(draft: Draft<Uses<'clock' | 'config' | 'random'>>): void 
   }
   prepareForUpdate(kind, result, old, request);
   if (isServiceKind(kind) && subresource === '') draft.allocation = allocateAddresses(draft, result, old);
-  // The node is not something that the Pod's owner has asked for.
+  // A binding does not increment the generation, because the Pod's owner did not request the node.
   if (subresource !== 'binding') countGeneration(kind, result, old);
 }
 
-/** The rules of the kind. @throws ApiError 422 with all that is wrong. */
+/** Validates the object against the rules of its kind. @throws ApiError 422 with all violations. */
 function validateKind(draft: Draft<Uses<'alike' | 'clock' | 'kinds'>>): void {
   const { core, view, kind, result, old } = draft;
   const isChecked = draft.isChecked === true;
   if (old === undefined && !isChecked && isPodKind(kind)) draft.likeness = likenessOfNew(draft);
-  // The rules of Pods read the spec alone: they are not asked again about one that the last new Pod had.
+  // Pod validation reads only the spec, so it is skipped if the previous new Pod had the same spec.
   const isKnown = draft.likeness !== undefined && core.alike.isKnown(kind, draft.likeness);
   const found = causesOf(draft, result, old, isKnown || isChecked);
   if (found.length > 0) {
@@ -96,7 +100,10 @@ function validateKind(draft: Draft<Uses<'alike' | 'clock' | 'kinds'>>): void {
   if (draft.subresource === '') checkPolicyTypes(core.kinds, kind, result);
 }
 
-/** `isKnown`: a new object is valid apart from its metadata. */
+/**
+ * Collects the validation errors. `isKnown` means that a new object is already known to be valid apart from its
+ * metadata.
+ */
 function causesOf(
   draft: Draft<unknown>,
   object: NamedObject,
@@ -115,7 +122,7 @@ function causesOf(
   return causes;
 }
 
-/** Validating admission; what its plugins want to hold or to count becomes part of the transaction. */
+/** Runs validating admission. Conditions and usage counts that its plugins add become part of the transaction. */
 function admit(draft: Draft<AdmissionContext>): void | Promise<void> {
   return validate(draft, draft);
 }

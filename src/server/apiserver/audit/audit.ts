@@ -15,13 +15,13 @@ import type { RequestInfo } from '../request-info.ts';
 import { statusOf } from '../status.ts';
 import { type AuditDecision, type AuditPolicy, type AuditStage, decide } from './policy.ts';
 
-/** A larger body is left out, and the Event says so. */
+/** The maximum size of a recorded body. A larger body is left out, and the Event notes that. */
 export const AUDIT_BODY_BYTES_MAX = 256 * 1024;
 const URI_CHARACTERS_MAX = 4096;
 const HEADER_CHARACTERS_MAX = 1024;
 const SOURCES_MAX = 16;
 
-/** Takes a line and returns at once; false: the line was dropped. */
+/** The destination of audit lines. `write` returns at once, with false if the line was dropped. */
 export interface AuditSink {
   write(line: Uint8Array): boolean;
 }
@@ -34,25 +34,25 @@ export interface AuditOptions {
   isConfidential?: (group: string, resource: string) => boolean;
 }
 
-/** Bodies with Secrets, or with tokens of ServiceAccounts, by group and resource. */
+/** The resources whose bodies contain Secrets or ServiceAccount tokens, as group/resource. */
 const CONFIDENTIAL = new Set(['/secrets', '/serviceaccounts/token', 'authentication.k8s.io/tokenreviews']);
 
-/** The record of one request. Its calls are cheap and never throw. */
+/** The audit record of one request. Its methods are cheap and never throw. */
 export interface AuditTrail {
   readonly id: string;
   /** Returns the request, and records its body if the policy asks for it. */
   watchRequest(request: HttpRequest): HttpRequest;
-  /** The head of a streamed answer was sent. */
+  /** Records that the head of a streamed response was sent. */
   started(status: number): void;
-  /** The body of an answer that is sent as a whole. */
+  /** Records a response whose body is sent in one piece. */
   answered(status: number, contentType: string, body: Uint8Array): void;
   refused(error: ApiError): void;
-  /** The request has ended. `annotations` are the notes of admission. Called once. */
+  /** Records that the request has finished. `annotations` are the audit annotations from admission. Called once. */
   complete(panic: boolean, annotations?: Readonly<Record<string, string>>): void;
 }
 
 export interface Audit {
-  /** Undefined: the policy does not record this request. */
+  /** Starts the record of a request. Returns undefined if the policy does not record it. */
   begin(
     request: HttpRequest,
     who: { identity: Identity; as?: Identity | undefined },
@@ -142,7 +142,7 @@ class Trail implements AuditTrail {
   refused(error: ApiError): void {
     const { kind: _kind, apiVersion: _version, ...status } = statusOf(error);
     this.#status = status;
-    // Nobody was authorized, or refused, who was not authenticated.
+    // An unauthenticated request never reached authorization, so no decision is recorded.
     if (error.status === 401) return;
     this.#annotations[DECISION] =
       error.reason === 'Forbidden' && error.message.includes(' cannot ') ? 'forbid' : 'allow';
@@ -151,7 +151,8 @@ class Trail implements AuditTrail {
   complete(panic: boolean, annotations: Readonly<Record<string, string>> = {}): void {
     if (this.#isOver) return;
     if ((this.#status?.code ?? 400) < 400) this.#annotations[DECISION] ??= 'allow';
-    // An annotation that exists stays, as in Kubernetes, so that nothing can overwrite the decision of the authorizer.
+    // Existing annotations are not overwritten, as in Kubernetes, so that nothing can replace the authorizer's
+    // decision.
     for (const [key, value] of Object.entries(annotations)) this.#annotations[key] ??= value;
     this.#isOver = true;
     this.#emit(panic ? 'Panic' : 'ResponseComplete');
@@ -172,7 +173,7 @@ class Trail implements AuditTrail {
       const object = parseExactJson(bytes);
       return this.#setup.decision.omitManagedFields ? withoutManagedFields(object) : object;
     } catch {
-      // The handler of the request refuses or decodes the body; the record only notes that it is missing.
+      // The request's handler rejects or decodes such a body; the audit record only notes that it was left out.
       this.#annotations[note] = 'left out: not JSON';
       return undefined;
     }

@@ -19,9 +19,9 @@ const RECORDS_LOST: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-/** Bytes that may wait for the disk; further lines are dropped. */
+/** The maximum number of bytes waiting to be written to disk; further lines are dropped. */
 export const AUDIT_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
-/** Lines of this time are written together. */
+/** Lines that arrive within this time are written together. */
 export const AUDIT_FLUSH_MS = 200;
 const CURRENT = 'audit.log';
 const ROTATED = /^audit-(\d{4}-\d{2}-\d{2}T\d{2}-\d{2}-\d{2}\.\d{3})\.log$/;
@@ -84,7 +84,7 @@ export function createAuditLog(setup: {
       to: path(`audit-${stamp}.log`),
       move: (from, to) => disk.rename(from, to),
       async reopen() {
-        // Old files go first, which frees space for the new one.
+        // Old files are removed first, which frees space for the new one.
         await removeOld().catch((error: unknown) =>
           log.warn('failed to remove old audit logs', { error: messageOf(error) }),
         );

@@ -88,7 +88,7 @@ function coversResource(rule: AuditRule, info: RequestInfo): boolean {
   });
 }
 
-/** Reads a parsed Policy. @throws Fault AUDIT_POLICY that names the field. */
+/** Validates a parsed audit Policy. @throws Fault AUDIT_POLICY, which names the invalid field. */
 export function parseAuditPolicy(input: unknown): AuditPolicy {
   const policy = record(input, 'the policy');
   const apiVersion = policy['apiVersion'];

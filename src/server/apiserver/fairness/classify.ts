@@ -13,7 +13,10 @@ export function inOrder(schemas: readonly FlowSchema[]): FlowSchema[] {
   return schemas.toSorted((a, b) => a.matchingPrecedence - b.matchingPrecedence || (a.name < b.name ? -1 : 1));
 }
 
-/** `ordered` comes from inOrder. Undefined: no schema matches, which the mandatory schemas prevent. */
+/**
+ * Returns a request's flow. `ordered` must come from `inOrder`. Returns undefined if no schema matches, which the
+ * mandatory schemas prevent.
+ */
 export function classify(
   ordered: FlowConfiguration['flowSchemas'],
   identity: Identity,

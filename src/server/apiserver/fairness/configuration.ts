@@ -8,16 +8,16 @@ export interface Limited {
   nominalConcurrencyShares: number;
   /** The share of the nominal seats that other levels may borrow. */
   lendablePercent: number;
-  /** The share that this level may borrow; absent: no limit. */
+  /** The share of seats that this level may borrow; unlimited if absent. */
   borrowingLimitPercent?: number;
-  /** Absent: a request that finds no seat is refused. */
+  /** The queue settings. If absent, a request that finds no free seat is rejected. */
   queuing?: { queues: number; handSize: number; queueLengthLimit: number };
 }
 
 export interface PriorityLevel {
   name: string;
   uid: string;
-  /** Absent: the level is exempt from limits. */
+  /** The level's limits. If absent, the level is exempt. */
   limited?: Limited;
 }
 
@@ -45,7 +45,10 @@ export interface FlowSchema {
   name: string;
   uid: string;
   priorityLevel: string;
-  /** 1 to 10000. Of several matching schemas the one with the lowest number applies, then the first by name. */
+  /**
+   * The precedence, from 1 to 10000. Of several matching schemas, the one with the lowest number applies, then the
+   * first by name.
+   */
   matchingPrecedence: number;
   distinguisher?: 'ByUser' | 'ByNamespace';
   rules: FlowRule[];
@@ -193,7 +196,7 @@ export const SUGGESTED: FlowConfiguration = {
   ),
 };
 
-/** The hash FNV-1a, for names only. */
+/** The FNV-1a hash, to be used only for names. */
 export function hash32(text: string, seed: number): number {
   let hash = fnvText(text, FNV_START ^ seed);
   // The last characters would otherwise change only the low bits.
@@ -201,7 +204,7 @@ export function hash32(text: string, seed: number): number {
   return (hash ^ (hash >>> 13)) >>> 0;
 }
 
-/** A built-in schema is not stored, but clients get a uid for it: the same on every node. */
+/** Derives a uid for a built-in object, which is not stored. The uid is the same on every node. */
 function builtInUid(kind: string, name: string): string {
   const hex = [1, 2, 3, 4].map((seed) => hash32(`${kind}/${name}`, seed).toString(16).padStart(8, '0')).join('');
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-8${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20, 32)}`;

@@ -23,19 +23,24 @@ import { WIDTH_PART_MAX } from './width.ts';
 
 /** Seats of all levels together: --max-requests-inflight 400 and --max-mutating-requests-inflight 200 of Kubernetes. */
 export const SEATS_TOTAL = 600;
-/** A request that finds no seat in this time is refused: a quarter of its deadline, as in Kubernetes. */
+/**
+ * The longest time that a request waits for a seat before it is rejected: a quarter of its deadline, as in Kubernetes.
+ */
 export const QUEUE_WAIT_MS_MAX = 15_000;
 export const RETRY_AFTER_SECONDS = 1;
-/** Requests of administrators at the same time. They skip the queues, but need memory. Health checks do not count. */
+/**
+ * The maximum number of concurrent administrator requests. They skip the queues, but still need memory. Health checks
+ * do not count.
+ */
 export const EXEMPT_MAX = 600;
-/** Waiting requests of all levels, since each needs some memory. */
+/** The maximum number of queued requests across all levels, since each needs some memory. */
 export const WAITING_MAX = 5_000;
 
 export interface Seat {
   headers: Record<string, string>;
   schema: string;
   level: string;
-  /** Ends the use of the seats; safe to call twice. */
+  /** Releases the seats; safe to call twice. */
   release(): void;
 }
 
@@ -51,13 +56,16 @@ export interface LevelView {
 
 export interface Fairness {
   /**
-   * Waits for a seat. `width` is the number of seats that the request needs; it gets at most a part of those of its level
-   * (WIDTH_PART_MAX). @throws ApiError 429 when the queue is full or the wait too long.
+   * Waits for a seat. `width` returns the number of seats that the request needs, capped at a fraction of its level's
+   * seats (`WIDTH_PART_MAX`). @throws ApiError 429 if the queue is full or the wait is too long.
    */
   admit(identity: Identity, info: RequestInfo, width?: () => number): Promise<Seat>;
-  /** The seat of a request that waits for none, as those of administrators; undefined if it must ask `admit`. */
+  /**
+   * Returns a seat at once for an exempt request, such as an administrator's; undefined if the request must go through
+   * `admit`.
+   */
   exempt(identity: Identity, info: RequestInfo): Seat | undefined;
-  /** Replaces the configuration; mandatory objects are added. Requests that wait or run stay in their level. */
+  /** Replaces the configuration, adding the mandatory objects. Queued and running requests stay in their level. */
   configure(configuration: FlowConfiguration): void;
   levels(): LevelView[];
 }
@@ -73,7 +81,7 @@ interface Level {
   /** The number of seats in use; in an exempt level the number of requests. */
   executing: number;
   queues: QueueSet | undefined;
-  /** Requests that were given a seat, by schema. */
+  /** The counters of dispatched requests, keyed by schema. */
   dispatched: Map<string, MetricSeries>;
 }
 
@@ -157,7 +165,7 @@ class Admission implements Fairness {
     return this.#seat(level, flow!.schema, 1, () => undefined);
   }
 
-  /** The request that is asked about now has often been classified right before, by `exempt`. */
+  /** Classifies a request, reusing the last result, since `exempt` has often just classified the same request. */
   #flowOf(identity: Identity, info: RequestInfo): Flow | undefined {
     const last = this.#classified;
     this.#classified = undefined;
@@ -251,7 +259,7 @@ class Admission implements Fairness {
         level.executing -= width;
         done();
         this.#serve(level);
-        // Any level may use a seat that is lent or can be lent.
+        // All levels are served, because any of them may use a seat that is lent or lendable.
         this.#serveAll();
       },
     };
@@ -283,8 +291,8 @@ class Admission implements Fairness {
       total += other.executing;
       if (other === level) continue;
       borrowed += Math.max(0, other.executing - other.nominal);
-      // Seats that a level needs for its own waiting requests are not idle: it could not get them back from a level under
-      // flood.
+      // Seats that a level needs for its own queued requests do not count as idle, because it could not get them back
+      // from a flooded level.
       const wanted = other.executing + (other.queues?.waitingSeats ?? 0);
       idle += Math.max(0, Math.min(other.lendable, other.nominal - wanted));
     }
@@ -294,7 +302,10 @@ class Admission implements Fairness {
   }
 }
 
-/** Health checks must pass during a flood; watches have a limit of their own. */
+/**
+ * Whether an exempt request counts toward `EXEMPT_MAX`. Health checks must pass during a flood, and watches have their
+ * own limit.
+ */
 function isCapped(schema: FlowSchema, info: RequestInfo): boolean {
   return schema.name !== PROBES && !info.longRunning;
 }

@@ -1,7 +1,7 @@
 /**
- * Admits large writes by their bytes. Seats count requests, and several hundred writes of a megabyte, each of which is copied several
- * times on its way, would take a small server's memory. A large write waits here before its body is read and before it asks for a
- * seat, so small writes never wait behind it. Administrators are no exception.
+ * Limits large writes by their size. Seats only count requests, and several hundred one-megabyte writes, each copied
+ * several times while it is processed, would exhaust a small server's memory. A large write waits here before its body
+ * is read and before it asks for a seat, so small writes never wait behind it. Administrators are not exempt.
  */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
@@ -10,11 +10,17 @@ import { QUEUE_WAIT_MS_MAX, tooMany } from './fairness.ts';
 const MIB = 1024 * 1024;
 /** A write is large when its body, or the object that it changes, has this many bytes. */
 export const LARGE_WRITE_BYTES = 32 * 1024;
-/** Bytes of one user's large writes that are being served. One write is always allowed. */
+/** The maximum total size of one user's large writes in progress. One write is always allowed. */
 export const SERVED_BYTES_PER_USER_MAX = MIB;
-/** The same for all users. A few whose clients or webhooks hang do not take all of it. */
+/**
+ * The maximum total size of all users' large writes in progress. It is large enough that a few users whose clients or
+ * webhooks hang cannot use all of it.
+ */
 export const SERVED_BYTES_MAX = 32 * MIB;
-/** Bytes of waiting writes, of one user and of all. HTTP/2 receives the start of a body before anybody reads it. */
+/**
+ * The maximum total size of queued writes, per user and overall. It is limited because HTTP/2 receives the start of a
+ * body before anybody reads it.
+ */
 export const WAITING_BYTES_PER_USER_MAX = 64 * MIB;
 const WAITING_BYTES_MAX = 128 * MIB;
 
@@ -26,7 +32,7 @@ interface User {
 
 export class LargeWrites {
   readonly #clock: Clock;
-  /** Those with writes that wait or are served. The one that began a write last comes last. */
+  /** The users with queued or running writes. The user who most recently started a write comes last. */
   readonly #users = new Map<string, User>();
   #servedBytes = 0;
   #waitingBytes = 0;
@@ -35,7 +41,10 @@ export class LargeWrites {
     this.#clock = clock;
   }
 
-  /** Resolves with the function to call once when the write has been answered. @throws ApiError 429. */
+  /**
+   * Waits until a write may start, and resolves with the function to call once when it has finished. @throws ApiError
+   * 429.
+   */
   admit(name: string, bytes: number): Promise<() => void> {
     const user = this.#users.get(name) ?? { servedBytes: 0, waitingBytes: 0, waiting: [] };
     if (user.waitingBytes + bytes > WAITING_BYTES_PER_USER_MAX || this.#waitingBytes + bytes > WAITING_BYTES_MAX)
@@ -66,7 +75,10 @@ export class LargeWrites {
     this.#waitingBytes += waiting;
   }
 
-  /** Starts writes while there is room. Users take turns: one that is served moves to the end, where this loop meets it again. */
+  /**
+   * Starts writes while there is capacity. Users take turns: a user who is served moves to the end of the map, where
+   * this loop reaches them again.
+   */
   #serve(): void {
     for (const [name, user] of this.#users) {
       const [write] = user.waiting;

@@ -34,9 +34,9 @@ const TOO_MANY: ProblemKind = {
 
 /** The interval at which changes are applied. */
 export const LOOK_MS = 5_000;
-/** Objects that are applied at most: each level needs memory for its queues. */
+/** The maximum number of objects that are applied, since each level needs memory for its queues. */
 export const OBJECTS_MAX = 500;
-/** Queues of one level; levels of Kubernetes have 128 at most. */
+/** The maximum number of queues in one level; Kubernetes' own levels have at most 128. */
 const QUEUES_MAX = 1_024;
 const INT32_MAX = 2 ** 31 - 1;
 
@@ -45,7 +45,7 @@ const LEVELS: ResourceRef = { ...SCHEMAS, resource: 'prioritylevelconfigurations
 
 type Loose = Record<string, unknown>;
 
-/** Reads the objects at an interval until `stop`. It does nothing where the kinds are not served. */
+/** Polls the objects and applies them until `stop` is called. It does nothing if their kinds are not served. */
 export function followFlowObjects(from: {
   client: Client;
   clock: Clock;
@@ -85,12 +85,12 @@ export function followFlowObjects(from: {
   return loop;
 }
 
-/** Converts the objects; one that cannot be understood is ignored. */
+/** Converts the stored objects to a configuration, ignoring any that cannot be understood. */
 export function configurationOf(schemas: readonly KubeObject[], levels: readonly KubeObject[]): FlowConfiguration {
   return { priorityLevels: levels.map(levelOf), flowSchemas: schemas.flatMap(schemaOf) };
 }
 
-/** Kubernetes creates its suggested objects in every cluster: if no object has their name, the built-in values apply. */
+/** Adds the suggested objects that Kubernetes creates in every cluster, unless a stored object has the same name. */
 export function withSuggested(given: FlowConfiguration): FlowConfiguration {
   const missing = <T extends { name: string }>(all: readonly T[], own: readonly T[]): T[] =>
     own.filter(({ name }) => !all.some((one) => one.name === name));
@@ -187,7 +187,7 @@ function textsOf(value: unknown): string[] {
   return Array.isArray(value) ? value.filter((one) => typeof one === 'string') : [];
 }
 
-/** Numbers of seats and queues are never negative or NaN. */
+/** Reads a non-negative integer, so that numbers of seats and queues are never negative or NaN. */
 function wholeOf(value: unknown, { fallback, max = INT32_MAX }: { fallback: number; max?: number }): number {
   if (typeof value !== 'number' || !Number.isFinite(value)) return fallback;
   return Math.min(Math.max(0, Math.trunc(value)), max);

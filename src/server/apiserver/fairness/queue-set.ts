@@ -36,7 +36,7 @@ export class QueueSet {
   #lastMs = 0;
   #executing = 0;
   #length = 0;
-  /** The place where the search begins, so that equal queues take turns. */
+  /** The index at which the search starts, so that equal queues take turns. */
   #turn = 0;
 
   constructor(settings: { queues: number; handSize: number; queueLengthLimit: number }) {
@@ -60,12 +60,12 @@ export class QueueSet {
     return this.#queues.reduce((sum, queue) => sum + queue.waitingSeats, 0);
   }
 
-  /** False: the queue of this flow is full. */
+  /** Adds a request to its flow's shortest queue. Returns false if that queue is full. */
   enqueue(request: Waiting, nowMs: number): boolean {
     this.#advance(nowMs);
     const queue = this.#shortestOf(hand(request.flow, this.#queues.length, this.#handSize));
     if (queue.waiting.length >= this.#lengthLimit) return false;
-    // An idle queue gets no credit for the past.
+    // An idle queue gets no credit for the time in which it was idle.
     if (isIdle(queue)) queue.nextStart = this.#virtual;
     queue.waiting.push(request);
     queue.waitingSeats += request.width;
@@ -73,7 +73,7 @@ export class QueueSet {
     return true;
   }
 
-  /** False when the request no longer waits. */
+  /** Removes a queued request. Returns false if it is no longer queued. */
   remove(request: Waiting, nowMs: number): boolean {
     this.#advance(nowMs);
     for (const queue of this.#queues) {
@@ -88,8 +88,8 @@ export class QueueSet {
   }
 
   /**
-   * Starts the next request; false when none waits, or when it needs more seats than are free. No other request may overtake
-   * it: a wide one would otherwise wait forever among narrow ones.
+   * Starts the next request. Returns false if none is queued, or if it needs more seats than are free. No other request
+   * may overtake it, because a wide request would otherwise starve behind narrow ones.
    */
   dispatchNext(nowMs: number, hasRoom: (width: number) => boolean): boolean {
     this.#advance(nowMs);
@@ -161,7 +161,7 @@ function isIdle(queue: Queue): boolean {
   return queue.waiting.length === 0 && queue.executing === 0;
 }
 
-/** Selects different queues, always the same for one flow (shuffle sharding). */
+/** Selects `size` distinct queues for a flow, always the same ones (shuffle sharding). */
 export function hand(flow: string, deck: number, size: number): number[] {
   const cards: number[] = [];
   for (let i = 0; i < size; i += 1) {

@@ -1,22 +1,25 @@
 /**
- * Remembers who has caused most of a server's recent requests, and with what, so that a problem can name them. A request counts by
- * its size. For each user one candidate is kept (Boyer and Moore's majority vote), so a request costs a few comparisons.
+ * Tracks which user caused most of a server's recent requests, and for which objects, so that a problem report can name
+ * them. A request is weighted by its size. One candidate target is kept per user (Boyer and Moore's majority vote), so
+ * a request costs only a few comparisons.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RequestInfo } from '../request-info.ts';
 
-/** An answer covers between one and two of these. */
+/** The length of a measurement window. A result covers between one and two windows. */
 export const LOAD_WINDOW_MS = 30_000;
-/** Users that are counted in one window. One that floods is among the first. */
+/** The maximum number of users counted in one window. A user who floods the server is among the first to appear. */
 const USERS_MAX = 2000;
 /** This many bytes cost the server about as much as one small request. */
 const BYTES_PER_REQUEST = 32 * 1024;
-/** Less than this in a window keeps no server busy, and names nobody. */
+/** The minimum cost per window for a user to be named; anything less cannot keep a server busy. */
 const COST_MIN = 500;
-/** A user is named with this part of all cost, and a target with this part of the user's. */
+/**
+ * The share of the total cost at which a user is named, and the share of that user's cost at which a target is named.
+ */
 const NAMED_PART = 1 / 4;
 
-/** `lead` is a lower bound of the candidate's cost. */
+/** The state of a majority vote. `lead` is a lower bound of the candidate's cost. */
 interface Vote {
   candidate: RequestInfo;
   lead: number;
@@ -32,14 +35,14 @@ export class RequestLoad {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   #users = new Map<string, UserLoad>();
   #endsMs = -Infinity;
-  /** The answer for the window before. */
+  /** The result for the previous window. */
   #before: string | undefined;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
   }
 
-  /** `bytes`: about what the request writes or reads. */
+  /** Counts a request. `bytes` is roughly how much it writes or reads. */
   note(user: string, info: RequestInfo, bytes: number): void {
     this.#advance();
     const cost = 1 + bytes / BYTES_PER_REQUEST;
@@ -55,7 +58,10 @@ export class RequestLoad {
     }
   }
 
-  /** A clause without figures, so that it stays the same while the load does; undefined when nobody stands out. */
+  /**
+   * Describes the user who causes most load; undefined if nobody stands out. The text has no figures, so that it stays
+   * the same as long as the load does.
+   */
   culprit(): string | undefined {
     this.#advance();
     return culpritOf(this.#users) ?? this.#before;

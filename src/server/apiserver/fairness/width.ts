@@ -1,6 +1,7 @@
 /**
- * The number of seats that a request needs (KEP-1040, "width of the request"). A LIST, and a watch that begins with the present
- * objects, need one for each hundred objects that they read. Unlike in Kubernetes, a request also needs one for each megabyte.
+ * The number of seats that a request needs (KEP-1040, "width of the request"). A LIST, or a watch that starts with the
+ * existing objects, needs one seat for every hundred objects that it reads. Unlike in Kubernetes, a request also needs
+ * one seat per megabyte.
  */
 import { PAGE_BYTES_MAX } from '#src/server/registry/read.ts';
 import type { RequestInfo } from '../request-info.ts';
@@ -11,12 +12,16 @@ export const WIDTH_MAX = 10;
 export const OBJECTS_PER_SEAT = 100;
 /** Bytes for each seat: a hundred objects of 10 KB. */
 export const BYTES_PER_SEAT = 1024 * 1024;
-/** The part of its level's nominal seats that one request may use, so that it finds seats while others run. */
+/**
+ * The largest fraction of its level's nominal seats that one request may use, so that it can find seats while others
+ * are running.
+ */
 export const WIDTH_PART_MAX = 0.15;
 
 /**
- * The width, 1 to WIDTH_MAX. `count` returns the number of objects in the collection; undefined: unknown, or another server has
- * it. Objects are read from memory, so that a page costs its length, and a selector the whole collection.
+ * Returns a request's width, from 1 to `WIDTH_MAX`. `count` returns the number of objects in the collection, or
+ * undefined if that is unknown or another server has the collection. Objects are read from memory, so a page costs its
+ * length, and a selector costs the whole collection.
  */
 export function widthOf(info: RequestInfo, query: URLSearchParams, count: () => number | undefined): number {
   if (!info.isResource || info.subresource !== '') return 1;
@@ -35,8 +40,8 @@ export function widthOf(info: RequestInfo, query: URLSearchParams, count: () => 
 export const widthOfBytes = (bytes: number): number => Math.min(WIDTH_MAX, Math.ceil(bytes / BYTES_PER_SEAT));
 
 /**
- * About the bytes that a request writes or reads. `stored` returns those of its object, or without a name those of its collection.
- * What a selector returns is not known beforehand, so it counts like a whole page or list.
+ * Estimates the bytes that a request writes or reads. `stored` returns the size of its object, or of its collection if
+ * it has no name. A selector's result is not known in advance, so it counts as a full page or list.
  */
 export function bytesOfRequest(
   info: RequestInfo,
@@ -55,7 +60,7 @@ export function bytesOfRequest(
 const isByName = (query: URLSearchParams): boolean =>
   /(?:^|,)metadata\.name==?[^,=]/.test(query.get('fieldSelector') ?? '');
 
-/** Returns true if a watch begins with the present objects: on request, or because it has no revision. */
+/** Whether a watch starts with the existing objects, either on request or because it has no resourceVersion. */
 function sendsInitialEvents(query: URLSearchParams): boolean {
   const asked = query.get('sendInitialEvents');
   if (asked !== null && asked !== '') return asked !== 'false' && asked !== '0';

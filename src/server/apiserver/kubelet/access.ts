@@ -1,9 +1,11 @@
 /**
- * The subresources of `nodes` that a user must be allowed to access for a path of a kubelet. Pure. Source: Kubernetes 1.36
- * pkg/kubelet/server/auth.go.
+ * Maps each kubelet path to the subresources of `nodes` that a user must be allowed to access. Pure. Source: Kubernetes
+ * 1.36 pkg/kubelet/server/auth.go.
  */
 
-/** The finer ones may be given alone (KEP-2862); `proxy` has all of them in it. */
+/**
+ * The fine-grained subresources for each path. They can be granted individually (KEP-2862); `proxy` includes them all.
+ */
 const FINE: [string, string[]][] = [
   ['/pods', ['pods', 'proxy']],
   ['/runningpods', ['pods', 'proxy']],
@@ -22,7 +24,7 @@ const VERBS: Record<string, string> = {
   DELETE: 'delete',
 };
 
-/** The permission for any of the subresources is enough. */
+/** Returns the verb and subresources for a request. Permission for any one of the subresources is enough. */
 export function accessTo(method: string, path: string): { verb: string; subresources: string[] } {
   const found = FINE.find(([own]) => path === own || path.startsWith(`${own}/`));
   return { verb: VERBS[method] ?? '', subresources: found?.[1] ?? ['proxy'] };

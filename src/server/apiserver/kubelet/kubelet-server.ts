@@ -1,7 +1,7 @@
 /**
- * The HTTP server of this node's kubelet, at port 10250 where it is free: for Prometheus, metrics-server and any client that
- * finds a kubelet by the status of its Node. Callers show a client certificate or a token of the cluster; what they may ask
- * is decided by roles with `nodes/metrics`, `nodes/stats`, `nodes/proxy` and the like (access.ts).
+ * The HTTP server of this node's kubelet, on port 10250 if that is free. It serves Prometheus, metrics-server and any
+ * client that finds a kubelet through its Node's status. Callers authenticate with a client certificate or a token of
+ * the cluster, and are authorized by roles with `nodes/metrics`, `nodes/stats`, `nodes/proxy` and so on (access.ts).
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { NODES } from '#src/api/resources.ts';
@@ -29,11 +29,11 @@ const NO_SERVER: ExpiringProblemKind = {
 export const KUBELET_PORT = 10_250;
 const ALL_ADDRESSES = '0.0.0.0';
 const STOP_GRACE_MS = 1000;
-/** Requests and streams at once. */
+/** The maximum number of concurrent requests and streams. */
 const OPEN_MAX = 1000;
 
 export interface KubeletServer {
-  /** The port that it got; undefined: none, and the log says why. */
+  /** Starts the server and returns its port; undefined if it could not listen, with the reason in the log. */
   start(
     options: Pick<HttpServeOptions, 'certificatePem' | 'privateKeyPem' | 'clientAuthorityPem'> & {
       host: string;
@@ -88,16 +88,16 @@ interface Place {
   port: number;
 }
 
-/** Listens at the place, or as near to it as the machine allows. */
+/** Listens on the given host and port, falling back to another port or to all addresses if necessary. */
 async function serveNear({ host, port }: Place, serveAt: (place: Place) => Promise<HttpServer>): Promise<HttpServer> {
-  // Another node of this machine may have the port, or a kubelet of another cluster: then any will do.
+  // Another node on this machine, or a kubelet of another cluster, may be using the port; then any free port is used.
   const serve = (at: string): Promise<HttpServer> =>
     serveAt({ host: at, port }).catch((error: unknown) => {
       if (isFault(error, 'HTTP_ADDRESS_IN_USE')) return serveAt({ host: at, port: 0 });
       throw error;
     });
   return await serve(host).catch((error: unknown) => {
-    // Others reach the node by an address that a router translates.
+    // The node's address may be a NAT address that the machine itself does not have.
     if (isFault(error, 'HTTP_ADDRESS_UNAVAILABLE')) return serve(ALL_ADDRESSES);
     throw error;
   });
@@ -113,7 +113,7 @@ export function kubeletRoutes(of: { registry: Registry; clock: Clock; streams: P
   };
   let open = 0;
 
-  /** @throws ApiError 429. */
+  /** Runs `work` under the limit on concurrent requests. @throws ApiError 429. */
   async function counted(work: () => Promise<void>): Promise<void> {
     if (open >= OPEN_MAX)
       throw new ApiError(429, 'TooManyRequests', `this kubelet answers ${OPEN_MAX} requests at once`);

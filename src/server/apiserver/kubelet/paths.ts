@@ -1,7 +1,7 @@
 /**
- * The paths of a kubelet's HTTP server, answered over the links between nodes: for `nodes/NAME/proxy/…` of the API, and for the
- * server at the node itself (kubelet-server.ts). Pages come from kubelet/serving.ts; logs, exec and the like are the streams
- * that the API's own subresources use. Source: Kubernetes 1.36 pkg/kubelet/server/server.go.
+ * The paths of a kubelet's HTTP server, served over the peer links: for `nodes/NAME/proxy/…` in the API, and for the
+ * server on the node itself (kubelet-server.ts). Pages come from kubelet/serving.ts; logs, exec and the like use the
+ * same streams as the API's own subresources. Source: Kubernetes 1.36 pkg/kubelet/server/server.go.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { findKind } from '#src/api/kinds.ts';
@@ -19,15 +19,18 @@ import { servePodStream } from '../pod-streams.ts';
 import { unavailable } from '../proxy-target.ts';
 import { runCommand } from './run-command.ts';
 
-/** The slowest page adds up what Pods have on disk. */
+/** The timeout for a kubelet page. The slowest one sums up the Pods' disk usage. */
 const PAGE_TIMEOUT_MS = 30_000;
 const STREAMS: Record<string, string> = { exec: 'exec', attach: 'attach', portForward: 'portforward' };
 
 export interface AskedKubelet {
   node: string;
-  /** Without the query. */
+  /** The path without the query. */
   path: string;
-  /** The server's own: who may ask the kubelet need not be allowed to read its Pods. */
+  /**
+   * The verbs with the server's own permissions, because a user who may call the kubelet need not be allowed to read
+   * its Pods.
+   */
   own: Verbs;
   streams: Peers;
   clock: Clock;
@@ -39,7 +42,7 @@ interface PodPath {
   container: string;
 }
 
-/** `/WHAT/NAMESPACE/POD[/UID]/CONTAINER`; undefined: another path. @throws ApiError 404. */
+/** Parses `/WHAT/NAMESPACE/POD[/UID]/CONTAINER`; returns undefined for any other path. @throws ApiError 404. */
 async function podPathOf({ node, path, own }: AskedKubelet): Promise<PodPath | undefined> {
   const [what = '', namespace = '', name = '', ...rest] = path.slice(1).split('/').map(decoded);
   if (!Object.hasOwn(STREAMS, what) && !['containerLogs', 'run'].includes(what)) return undefined;
@@ -62,7 +65,7 @@ function decoded(part: string): string {
   }
 }
 
-/** A kubelet calls its options otherwise than the API server: `input=1`, not `stdin=true`. */
+/** Converts the kubelet's option names to the API server's: `input=1` becomes `stdin=true`. */
 function apiQuery(query: URLSearchParams, container: string): URLSearchParams {
   const asked = new URLSearchParams(query);
   for (const [own, name] of [
@@ -76,7 +79,7 @@ function apiQuery(query: URLSearchParams, container: string): URLSearchParams {
   return asked;
 }
 
-/** @throws ApiError. */
+/** Serves a request for a kubelet path. @throws ApiError. */
 export async function answerOfKubelet(exchange: Exchange, asked: AskedKubelet): Promise<void> {
   const { method } = exchange.request;
   const { streams, clock, node, path } = asked;
@@ -108,7 +111,10 @@ async function sendPage(
   exchange.sendBytes(answer.status, answer.contentType, utf8(answer.body));
 }
 
-/** Resolves when the connection is over. @throws ApiError until the handshake. */
+/**
+ * Serves an upgrade for a kubelet path, and resolves when the connection has closed. @throws ApiError before the
+ * handshake.
+ */
 export async function upgradeAtKubelet(
   upgrade: HttpUpgrade,
   asked: AskedKubelet & { query: URLSearchParams },

@@ -1,4 +1,4 @@
-/** POST /run/NAMESPACE/POD/CONTAINER?cmd=…: what a command says, as one answer. */
+/** POST /run/NAMESPACE/POD/CONTAINER?cmd=…: runs a command and returns its output in a single response. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { LengthFrameReader } from '#src/base/length-frames.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -8,7 +8,10 @@ import { EXEC_MESSAGE_BYTES_MAX, execRequestOf, statusFor } from '../pod-exec.ts
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
-/** Channels of the answer: 1 stdout, 2 stderr, 3 the outcome. @throws ApiError. */
+/**
+ * Serves the request. The kubelet's stream has the channels 1 (stdout), 2 (stderr) and 3 (the outcome). @throws
+ * ApiError.
+ */
 export async function runCommand(
   exchange: Exchange,
   { streams, pod, query }: { streams: Peers; pod: Pod; query: URLSearchParams },

@@ -88,13 +88,14 @@ const ASKED = [
   'validatingadmissionpolicies',
 ].map(judgeKind);
 
-/** Returns true if the cluster has any webhooks or policies. */
+/** Whether the cluster has any admission webhooks or policies. */
 export function asksOthers({ lookups }: Pick<RegistryCore, 'lookups'>, view: StoreView): boolean {
   return ASKED.some((kind) => lookups.all(view, kind).length > 0);
 }
 
 /**
- * Lets plugins, policies and webhooks change the object. It returns a promise only when a webhook is called. @throws ApiError.
+ * Runs mutating admission: plugins, policies and webhooks. Returns a promise only if a webhook is called. @throws
+ * ApiError.
  */
 export function mutate(attributes: Attributes): Promise<void> | undefined {
   const plugins = (): void => {
@@ -109,7 +110,8 @@ export function mutate(attributes: Attributes): Promise<void> | undefined {
 }
 
 /**
- * Adds what the transaction has to carry in addition to the object to `effect`; quotas are charged last.
+ * Runs validating admission, and adds to `effect` what the transaction must contain besides the object. Quotas are
+ * charged last.
  * @throws ApiError.
  */
 export function validate(attributes: Attributes, effect: AdmissionEffect): void | Promise<void> {
@@ -123,7 +125,10 @@ export function validate(attributes: Attributes, effect: AdmissionEffect): void 
   return after(callValidating(attributes), () => ask(resourceQuota));
 }
 
-/** A 422 of a built-in plugin is a rule like those of the kind, and a stored value is excused from it. @throws ApiError. */
+/**
+ * Runs a built-in plugin with validation ratcheting: its 422 errors are treated like the kind's own rules, so an
+ * already stored value is excused. @throws ApiError.
+ */
 function ratcheted(plugin: AdmissionPlugin, attributes: Attributes): AdmissionEffect | undefined {
   try {
     return plugin.validate?.(attributes);

@@ -24,19 +24,19 @@ export interface BodyKind {
 export interface Attributes<Core = AdmissionContext> {
   /** The parts of the registry that the function uses; `unknown` if it uses none. */
   core: Core;
-  /** What the caller asked for: the same object whenever the write is replanned. */
+  /** The caller's original request. It stays the same object when the write is replanned. */
   request: object;
   /** The state that this write is planned from. When it is replanned, the whole chain runs again with a newer state. */
   view: StoreView;
   operation: AdmissionOperation;
   kind: Kind;
-  /** '' for the object itself. */
+  /** The subresource; '' for the object itself. */
   subresource: string;
-  /** The type of `object` and `old`; absent: `kind`. */
+  /** The type of `object` and `old`, if it differs from `kind`. */
   body?: BodyKind;
   namespace: string | undefined;
   name: string;
-  /** Plugins change it in place in the mutating phase; undefined for DELETE. */
+  /** The new object, which plugins change in place in the mutating phase; undefined for DELETE. */
   object: NamedObject | undefined;
   /** The stored object, which nobody may change here; undefined for CREATE. */
   old: NamedObject | undefined;
@@ -44,49 +44,55 @@ export interface Attributes<Core = AdmissionContext> {
   dryRun: boolean;
   /** `CreateOptions`, `UpdateOptions` …, as webhooks see them. */
   options: Record<string, unknown>;
-  /** Texts for `Warning` headers, in order. */
+  /** The texts for `Warning` headers, in order. */
   warnings: string[];
-  /** Notes for the audit log, `plugin/key` → text. */
+  /** The audit annotations, keyed by `plugin/key`. */
   annotations: Record<string, string>;
-  /** The object comes from a backup: some release has accepted it. */
+  /** Whether the object comes from a backup, which means that some release has already accepted it. */
   isRestored?: boolean;
-  /** Set during mutating admission: `object` as webhooks and policies see it then. */
+  /** Set during mutating admission. Returns `object` as webhooks and policies see it in that phase. */
   asSent?: (() => NamedObject) | undefined;
 }
 
-/** A write on its way. Admission sees it as `Attributes`; the stages add what the transaction needs. */
+/** A write in progress. Admission sees it as `Attributes`; the write stages add what the transaction needs. */
 export interface Draft<Core = WriteContext> extends Attributes<Core> {
   readonly key: Key;
   /** The object that will be stored: `object`, except for a deletion, which shows admission no new object. */
   readonly result: NamedObject;
-  /** modRevision of the stored object that the write starts from; 0 for a new object. */
+  /** The modRevision of the stored object that the write starts from; 0 for a new object. */
   readonly revision: number;
-  /** For a new object: what had its name when this plan began. If the name is taken later, the write is replanned. */
+  /**
+   * For a new object: the value stored under its name when planning began, if any. If the name is taken later, the
+   * write is replanned.
+   */
   readonly taken?: Value | undefined;
   /** Fields that the server has filled in, and that mutating admission does not see. */
   readonly unsent?: readonly SystemField[];
   /** The size of the write; a large one lets other work run between its stages. */
   readonly bytes: number;
   readonly fieldManager?: string | undefined;
-  /** managedFields as they were sent; a server-side apply has already worked them out, and they are stored as they are. */
+  /**
+   * The managedFields that the client sent. For a server-side apply they have already been computed, and are stored as
+   * they are.
+   */
   readonly sentManagers?: ManagedFieldsEntry[] | undefined;
   readonly isApply: boolean;
-  /** The rules of the kind are known to hold. */
+  /** Whether the object is already known to pass its kind's validation. */
   readonly isChecked?: boolean;
-  /** The server has made up the name of the new object. */
+  /** Whether the server generated the new object's name. */
   readonly isGenerated?: boolean;
   /** The warnings of decoding and patching, which come before those of admission. */
   readonly sentWarnings: readonly string[];
   /** Conditions and operations of the transaction, in addition to those of the object itself. */
   readonly conditions: Condition[];
   readonly operations: Operation[];
-  /** Addresses and ports that a changed Service takes and frees. */
+  /** The addresses and ports that a changed Service allocates and releases. */
   allocation?: Allocation;
-  /** Of a new Pod, as it will be stored. */
+  /** For a new Pod: its content as it will be stored, without the fields that differ between Pods of one template. */
   likeness?: Likeness | undefined;
-  /** Set by compareFields; it computes the entries at its first call. */
+  /** Returns the managedFields entries, computing them on the first call. Set by `compareFields`. */
   managersOf?: () => ManagedFieldsEntry[] | undefined;
-  /** The update changes nothing but, possibly, managedFields. */
+  /** Whether the update changes nothing, except possibly managedFields. */
   isSame?: boolean;
 }
 
@@ -108,7 +114,7 @@ export function isPodKind(kind: Kind): boolean {
   return kind.group === '' && kind.resource === 'pods';
 }
 
-/** A fixed kind, as a constant of a module. */
+/** Looks up a built-in kind, for use as a module constant. */
 export function fixedKind(group: string, version: string, resource: string): Kind {
   const kind = findKind({ group, version, resource } satisfies ResourceRef);
   assert(kind !== undefined, `${resource} of ${group}/${version} is no kind`);
@@ -126,19 +132,22 @@ const JUDGES = new Map(
   ].map((resource) => [resource, fixedKind('admissionregistration.k8s.io', 'v1', resource)]),
 );
 
-/** A kind of admissionregistration.k8s.io, which every write looks up several times. */
+/**
+ * Returns a kind of admissionregistration.k8s.io. These are cached, because every write looks them up several times.
+ */
 export function judgeKind(resource: string): Kind {
   const kind = JUDGES.get(resource);
   assert(kind !== undefined, `${resource} judge no writes`);
   return kind;
 }
 
-/** Controllers, nodes, the federation and the other parts of Kontiki. */
+/** Matches the user names of controllers, nodes, the federation and Kontiki's other components. */
 const OWN_WRITER = /^system:(?!serviceaccount:|anonymous$)/;
 
 /**
- * The tables of field rules validate only what enters the cluster. Its own parts make objects from stored ones, which a release with
- * fewer rules may have accepted: the Pods of an old template, the mirror of a Pod that runs already. ratchet.ts covers all other rules.
+ * Whether the tables of field rules apply to a write. They validate only what comes from outside. The cluster's own
+ * components derive objects from stored ones, which a release with fewer rules may have accepted: the Pods of an old
+ * template, or the mirror of a Pod that is already running. ratchet.ts covers all other rules.
  */
 export function isFromOutside({ identity, isChecked }: Pick<Draft, 'identity' | 'isChecked'>): boolean {
   return isChecked !== true && !OWN_WRITER.test(identity.user);

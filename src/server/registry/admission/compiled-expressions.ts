@@ -1,4 +1,7 @@
-/** The expressions of webhooks and policies are compiled when they are written, so that a mistake shows then and not at first use. */
+/**
+ * Compiles the CEL expressions of webhooks and policies when they are written, so that an error is reported then and
+ * not at first use.
+ */
 import type { StatusCause } from '#src/api/api-error.ts';
 import { compile, type CelType, type Compiled } from '#src/api/cel/cel.ts';
 import { literalProblem } from '#src/api/cel/literals.ts';
@@ -29,7 +32,7 @@ export const compiles: AdmissionPlugin = {
       errorsOf(core.programs.compiled(expression, result)),
     );
     if (causes.length === 0 && isFromOutside(attributes)) {
-      // Earlier releases stored expressions with these mistakes. They may stay.
+      // Earlier releases stored expressions with these errors, so only new errors are rejected.
       const before = new Set(
         (old === undefined ? [] : problemsOf(old, strictJudge(old))).map(({ message }) => message),
       );
@@ -102,8 +105,8 @@ const REQUEST = structOf(
 );
 
 /**
- * An expression may name only the variables that its policy declares before it, `params` only with a paramKind, and the fields of a
- * request. A message cannot ask the authorizer.
+ * Returns the strict check: an expression may use only the variables that its policy declares before it, `params` only
+ * with a paramKind, and only existing fields of the request. A message expression cannot use the authorizer.
  */
 function strictJudge(object: object): (found: Found) => string | undefined {
   const { variables: declared = [], paramKind } = (object as { spec?: ValidatingAdmissionPolicySpec }).spec ?? {};

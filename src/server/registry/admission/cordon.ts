@@ -1,6 +1,6 @@
 /**
- * CordonWarnings: a user who cordons a node, as `kubectl drain` does first, is warned of data that only this node has. It
- * refuses nothing.
+ * CordonWarnings: warns a user who cordons a node, which `kubectl drain` does first, about data that only this node
+ * has. It rejects nothing.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';

@@ -13,7 +13,8 @@ export const defaultTolerations: AdmissionPlugin = {
     if (subresource !== '' || !isPodKind(kind) || spec === undefined) return;
     const seconds = core.config.evictionTolerationSeconds;
     const tolerations = spec.tolerations ?? [];
-    // An update from a manifest lacks them, and tolerations cannot be removed.
+    // An update from a manifest lacks the default tolerations, and tolerations cannot be removed, so they are added
+    // again.
     const had = (key: string): boolean =>
       old === undefined || (old as Pod).spec?.tolerations?.some((one) => one.key === key) === true;
     const missing = UNREACHABLE_TAINTS.filter((key) => had(key) && !tolerations.some((one) => tolerates(one, key)));

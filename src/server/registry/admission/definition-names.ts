@@ -1,4 +1,4 @@
-/** DefinitionNames: makes simultaneous writes of the definitions of one group conflict. */
+/** DefinitionNames: makes concurrent writes of CustomResourceDefinitions in the same group conflict. */
 import { isDefinitionKind, type Definition } from '#src/api/custom/definition.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
@@ -10,9 +10,9 @@ import type { NamedObject } from '../raw.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
 /**
- * The names of a custom resource are accepted if no other definition of the group has them (../definitions.ts). Every write of a
- * definition also writes a key of its group. So two definitions that are written at the same time conflict, and the later one
- * is replanned.
+ * The names of a custom resource are accepted if no other CRD in the group has them (../definitions.ts). Every write of
+ * a CRD also writes a key for its group, so two CRDs that are written concurrently conflict, and the later write is
+ * replanned.
  */
 export const definitionNames: AdmissionPlugin = {
   name: 'DefinitionNames',
@@ -24,7 +24,7 @@ export const definitionNames: AdmissionPlugin = {
   },
 };
 
-/** For the removal of a definition: the key of its group goes with the last one. */
+/** Returns the group key write for the removal of a CRD. The key is deleted with the group's last CRD. */
 export function releaseGroupKey(view: StoreView, kind: Kind, removed: NamedObject): GroupKeyWrite {
   const { group } = (removed as unknown as Definition).spec;
   const { items } = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });

@@ -23,8 +23,9 @@ const ADDRESSES_OF: Record<string, (object: unknown) => Found> = {
 };
 
 /**
- * Endpoints that users write must not contain loopback or link-local addresses: Pods could reach programs through a Service
- * that listen for their own machine only. The cluster itself may write such addresses for its nodes and Pods.
+ * Endpoints that users write must not contain loopback or link-local addresses; otherwise Pods could use a Service to
+ * reach programs that listen only for their own machine. The cluster itself may write such addresses for its nodes and
+ * Pods.
  */
 export const endpointAddresses: AdmissionPlugin = {
   name: 'EndpointAddresses',

@@ -1,4 +1,4 @@
-/** CEL expressions over a write: the names that webhooks and policies may use in them, and the limit of their cost. */
+/** CEL expressions in admission: the variables that webhooks and policies may use, and the cost limit. */
 import {
   authorizerValue,
   fromJson,
@@ -90,10 +90,16 @@ export class Budget {
 
 export type Evaluated = { ok: true; value: CelValue } | { ok: false; error: string };
 
-/** matchConditions of webhooks and policies: CEL expressions that say whether they apply to a write. */
+/**
+ * The result of the matchConditions of a webhook or policy, the CEL expressions that decide whether it applies to a
+ * write.
+ */
 export type Matches = boolean | { error: string };
 
-/** One condition that is false decides, even if others failed (as in Kubernetes). */
+/**
+ * Evaluates matchConditions. One false condition decides the result, even if others failed with an error (as in
+ * Kubernetes).
+ */
 export function matchesConditions(
   conditions: readonly MatchCondition[] | undefined,
   at: { programs: Programs; budget: Budget; bindings: () => Bindings },

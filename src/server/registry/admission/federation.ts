@@ -1,7 +1,8 @@
 /**
- * Objects of a federation. A new workload that one of its policies selects runs nothing until it is placed: the leader of the cluster gives it
- * its share, or lets it run here alone when no majority of the clusters answers. While its policy suspends it, what runs here stays as it is,
- * whatever is written. What users change in a copy is recorded on it.
+ * The admission plugin for federated objects. A new workload that a propagation policy selects runs nothing until it is
+ * placed: the cluster's leader then gives it its share, or lets it run here alone if no majority of the clusters
+ * responds. While its policy suspends it, the part that runs here stays unchanged, whatever is written. Users' changes
+ * to a propagated copy are recorded on that copy.
  */
 import { type Claimant, decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
 import { EDITABLE, notedChanges } from '#src/api/copy-changes.ts';
@@ -23,7 +24,7 @@ import type { AdmissionPlugin, Attributes } from './attributes.ts';
 
 const GROUP = 'policy.karmada.io';
 const POLICIES = ['propagationpolicies', 'clusterpropagationpolicies'];
-/** Policies of one namespace. */
+/** The namespaced policy resources. */
 const NAMESPACED = ['propagationpolicies', 'overridepolicies'];
 const MARKS = [HERE_ANNOTATION, STATUS_HERE_ANNOTATION];
 
@@ -55,10 +56,13 @@ interface Policy extends NamedObject {
   spec?: { resourceSelectors?: { namespace?: string }[] };
 }
 
-/** A policy of a namespace selects what is in it. One that an earlier release has let in can still be changed elsewhere. */
+/**
+ * Requires a namespaced policy to select only objects in its own namespace. A violating policy that an earlier release
+ * accepted can still be changed in its other fields.
+ */
 function requireOwnNamespace({ kind, name, namespace, object, old }: Attributes): void {
   const selectors = (object as Policy | undefined)?.spec?.resourceSelectors;
-  // The schema says what is wrong with the rest.
+  // Malformed selectors are left to schema validation.
   if (!Array.isArray(selectors)) return;
   if (old !== undefined && deepEqual((old as Policy).spec?.resourceSelectors, selectors)) return;
   const causes = new Causes();
@@ -71,7 +75,7 @@ function requireOwnNamespace({ kind, name, namespace, object, old }: Attributes)
   if (causes.list.length > 0) throw invalid(kind, name, causes.list);
 }
 
-/** Whether a change of what runs here has to wait until the policy lets it go out. */
+/** Whether a change to the part that runs here must wait because the policy suspends propagation to this cluster. */
 function isHeld(attributes: Attributes, object: NamedObject, old: NamedObject): boolean {
   const { core, view } = attributes;
   if (core.isFederated?.(view) !== true || Object.keys(nothingOfSpec(object)).length === 0) return false;
@@ -82,7 +86,7 @@ function isHeld(attributes: Attributes, object: NamedObject, old: NamedObject): 
   return policy !== undefined && isSuspendedIn(policy.spec, ownName(attributes));
 }
 
-/** By which this cluster is known to the others (KEP-2149). */
+/** Returns the name by which other clusters know this one (KEP-2149). */
 function ownName({ core, view }: Attributes): string | undefined {
   const kind = core.kinds.find({ group: 'about.k8s.io', version: 'v1beta1', resource: 'clusterproperties' });
   const property = kind && core.lookups.one(view, kind, undefined, 'id.k8s.io');
@@ -93,14 +97,17 @@ function holdHere(object: NamedObject, old: NamedObject): void {
   const [wanted, running] = [object, asHere(old)].map((one) => (one as { spec?: object }).spec);
   annotate(object, HERE_ANNOTATION, JSON.stringify({ spec: differenceOf(wanted, running) ?? {} }));
   const { status } = old as { status?: object };
-  // What has run here alone so far has the status of this cluster.
+  // An object that has so far run only here keeps its status as this cluster's share.
   if (old.metadata.annotations?.[HERE_ANNOTATION] === undefined && status !== undefined)
     annotate(object, STATUS_HERE_ANNOTATION, JSON.stringify(status));
 }
 
-/** `kubectl replace` sends an object without them. Until they were back, it would run here with the replicas of all clusters. */
+/**
+ * Restores the federation's annotations, which `kubectl replace` omits. Without them the object would run here with the
+ * replicas of all clusters.
+ */
 function keepMarks({ core, view }: Attributes, object: NamedObject, old: NamedObject): void {
-  // With an older value of it, a change of a copy would be taken a second time.
+  // With an older value of this annotation, a change to a propagated copy would be accepted a second time.
   const taken = old.metadata.annotations?.[TAKEN_ANNOTATION];
   if (taken !== undefined && core.isFederated?.(view) === true) annotate(object, TAKEN_ANNOTATION, taken);
   const lost = MARKS.filter(

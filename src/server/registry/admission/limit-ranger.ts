@@ -10,7 +10,7 @@ import { podResources, quantitiesOf, resourcesOf, type Quantities } from './pod-
 
 const RANGES = fixedKind('', 'v1', 'limitranges');
 const ANNOTATION = 'kubernetes.io/limit-ranger';
-/** Violations that one refusal lists. */
+/** The maximum number of violations listed in one error. */
 const REASONS_MAX = 32;
 
 type Claim = NamedObject & {
@@ -32,7 +32,9 @@ export const limitRanger: AdmissionPlugin = {
   },
 };
 
-/** The resources of containers change only by resize. */
+/**
+ * Whether the write sets a Pod's container resources, which after creation change only through the resize subresource.
+ */
 function concernsPod({ kind, operation, subresource, object }: Attributes): boolean {
   if (!isPodKind(kind) || object === undefined) return false;
   return (operation === 'CREATE' && subresource === '') || (operation === 'UPDATE' && subresource === 'resize');
@@ -65,7 +67,7 @@ function applyDefaults(pod: NamedObject & Pod, range: LimitRange): void {
   };
 }
 
-/** The text of the annotation that lists the defaults. */
+/** Applies the defaults to a container, and returns the notes for the annotation that lists them. */
 function defaultContainer(container: Container, item: LimitRangeItem, what: string): string[] {
   const notes: string[] = [];
   for (const [side, defaults] of [
@@ -142,7 +144,7 @@ function belowMin({ type, requests, limits }: Measured, name: string, bound: Qua
   return undefined;
 }
 
-/** A claim has requests but no limits. */
+/** Checks the maximum. For a claim its requests are checked, since it has no limits. */
 function aboveMax(
   { type, requests, limits }: Measured,
   name: string,

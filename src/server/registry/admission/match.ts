@@ -11,7 +11,10 @@ import { fixedKind, type Attributes } from './attributes.ts';
 
 const NAMESPACES = fixedKind('', 'v1', 'namespaces');
 
-/** Webhooks are not asked about the configuration of admission itself: nobody could remove a bad webhook otherwise. */
+/**
+ * The resources that configure admission itself. Webhooks are not called for them; otherwise nobody could remove a bad
+ * webhook.
+ */
 const EXEMPT = [
   'validatingwebhookconfigurations',
   'mutatingwebhookconfigurations',
@@ -37,7 +40,7 @@ export function isExempt({ kind, subresource, body }: Attributes): boolean {
   return isConfiguration || (body === undefined && !WHOLE_SUBRESOURCES.includes(subresource));
 }
 
-/** The kind as which the write is shown to the webhook or policy; undefined if it does not apply. */
+/** Returns the kind and version in which the webhook or policy sees the write; undefined if it does not apply. */
 export function matchedKind(matching: Matching, attributes: Attributes): Kind | undefined {
   const isUnder = (kind: Kind): boolean =>
     (matching.rules ?? []).some((rule) => matchesRule(rule, kind, attributes)) &&
@@ -58,14 +61,19 @@ function equivalents({ core, kind }: Attributes): Kind[] {
   return kinds.filter((other) => other.apiVersion !== kind.apiVersion && other.storagePrefix === kind.storagePrefix);
 }
 
-/** The object in the version in which it is shown; the body of a subresource has only one version. */
+/**
+ * Converts the object to the version that the webhook or policy sees. The body of a subresource has only one version.
+ */
 export function shownAs(attributes: Attributes, shown: Kind, object: NamedObject): NamedObject {
   const { kind, body, asSent } = attributes;
   if (body !== undefined) return object;
   return converted(kind, shown, object === attributes.object && asSent !== undefined ? asSent() : object);
 }
 
-/** @throws ConversionNeeded for a custom resource whose versions a webhook converts. */
+/**
+ * Converts an object between versions. @throws ConversionNeeded for a custom resource whose versions a webhook
+ * converts.
+ */
 export function converted(from: Kind, to: Kind, object: NamedObject): NamedObject {
   if (from === to) return object;
   if (to.custom !== undefined) return to.custom.fromWritten(object) as NamedObject;
@@ -94,8 +102,8 @@ function isEverything(selector: LabelSelector | undefined): boolean {
 }
 
 /**
- * The labels that a namespaceSelector is matched with: those of the namespace, or of the Namespace itself when that is written.
- * An object without a namespace always matches.
+ * Matches a namespaceSelector against the labels of the object's namespace, or of the Namespace itself when that is
+ * being written. A cluster-scoped object always matches.
  */
 function selectsNamespace(selector: LabelSelector | undefined, attributes: Attributes): boolean {
   if (isEverything(selector)) return true;
@@ -105,7 +113,7 @@ function selectsNamespace(selector: LabelSelector | undefined, attributes: Attri
   return namespace === undefined || labelSelectorMatcher(selector).matches(namespace.metadata.labels ?? {});
 }
 
-/** The stored namespace of a write; undefined for kinds without one. */
+/** Returns the stored Namespace of a write; undefined for cluster-scoped kinds. */
 export function namespaceOf({ core, view, namespace, kind }: Attributes): NamedObject | undefined {
   return kind.namespaced && namespace !== undefined
     ? core.lookups.one(view, NAMESPACES, undefined, namespace)

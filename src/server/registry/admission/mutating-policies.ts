@@ -46,14 +46,15 @@ interface Invocation {
 class MutationFailed extends Error {}
 
 /**
- * `changed`: some policy has changed the object. `again` is called after later plugins and webhooks: it invokes once more, in
- * order, the policies with reinvocationPolicy IfNeeded that have not seen the object in its present form. @throws ApiError 422.
+ * Applies the mutating policies. In the result, `changed` tells whether any policy changed the object. `again` is to be
+ * called after later plugins and webhooks: it reinvokes, in order, the policies with reinvocationPolicy IfNeeded that
+ * have not seen the object in its current form. @throws ApiError 422.
  */
 export function mutateByPolicies(attributes: Attributes): { changed: boolean; again: () => void } {
   const { object } = attributes;
   // A deletion has no new object to change.
   const invocations = object === undefined ? [] : invocationsOf(attributes);
-  // Most clusters have no such policy, and a comparison of the object costs as much as storing it.
+  // Return early: most clusters have no such policy, and comparing the object costs as much as storing it.
   if (invocations.length === 0) return { changed: false, again: () => undefined };
   const seen: { one: Invocation; output: string }[] = [];
   const initial = JSON.stringify(object);
@@ -69,7 +70,7 @@ export function mutateByPolicies(attributes: Attributes): { changed: boolean; ag
   };
 }
 
-/** @throws ApiError 422 for a binding whose parameters do not exist. */
+/** Lists the policy invocations for a write. @throws ApiError 422 for a binding whose parameters do not exist. */
 function invocationsOf(attributes: Attributes): Invocation[] {
   const all = boundPolicies<Policy, Binding>(attributes, {
     policies: 'mutatingadmissionpolicies',
@@ -112,7 +113,7 @@ interface At {
   param: NamedObject | undefined;
 }
 
-/** Each expression sees the changes of the expressions before it. */
+/** Applies one mutation. Each expression sees the changes made by the expressions before it. */
 function change(attributes: Attributes, mutation: Mutation, at: At): void {
   const { kind, object, body, subresource } = attributes;
   if (object === undefined) return;
@@ -174,7 +175,10 @@ function jsonOf(value: CelValue): unknown {
   }
 }
 
-/** The compiler accepts `Object.spec{selector: Object.spec.wrong{}}`; the wrong type shows only in the value. */
+/**
+ * Checks the type names in a result. The compiler accepts `Object.spec{selector: Object.spec.wrong{}}`; the wrong type
+ * shows only in the value.
+ */
 function checkTypeNames(value: CelValue | undefined, path: readonly string[]): void {
   if (Array.isArray(value)) for (const item of value as CelValue[]) checkTypeNames(item, path);
   if (!(value instanceof CelMap)) return;
@@ -198,7 +202,7 @@ function merged(attributes: Attributes, current: NamedObject, configuration: Rec
   }
 }
 
-/** Undefined: a test operation of the patch failed, so that the object stays as it is. */
+/** Applies a JSON patch. Returns undefined if a `test` operation failed, in which case the object stays unchanged. */
 function patched(attributes: Attributes, current: NamedObject, body: unknown[]): NamedObject | undefined {
   try {
     return applyPatch(typeOf(attributes), current, { type: 'json', body, fieldValidation: 'Strict' }).object;

@@ -1,6 +1,7 @@
 /**
- * NodeRestriction: which objects of a kind a node may write, and a list of the fields that it may change in them. A field that no list
- * names, such as one of a later release, is not for nodes. Source: Kubernetes 1.36 plugin/pkg/admission/noderestriction.
+ * NodeRestriction: which objects of each kind a node may write, and an allowlist of the fields that it may change in
+ * them. A node may not change any unlisted field, such as one from a later release. Source: Kubernetes 1.36
+ * plugin/pkg/admission/noderestriction.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { deepCopy, deepEqual } from '#src/api/object.ts';
@@ -25,10 +26,13 @@ import { lookUp, otherUid } from '../tokens/bound-objects.ts';
 import { API_AUDIENCES } from '../tokens/tokens.ts';
 import { isPodKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
 
-/** Returns what the node may not do, as the end of a sentence that begins with its name; undefined if it may. */
+/**
+ * Returns what the node may not do, as the end of a sentence that starts with the node's name; undefined if the write
+ * is allowed.
+ */
 type Check = (node: string, write: Attributes) => string | undefined;
 
-/** The writes that were checked. Plug-ins run again after a webhook, whose changes are not the node's. */
+/** The writes that were already checked. Plugins run again after a webhook, whose changes are not the node's. */
 const checked = new WeakSet<Attributes>();
 
 export const nodeRestriction: AdmissionPlugin = {
@@ -50,7 +54,7 @@ export const nodeRestriction: AdmissionPlugin = {
   },
 };
 
-/** Other kinds are either not for nodes, or were given to one by a role. */
+/** The checks by resource. Nodes either may not write other kinds, or were granted them by a role. */
 const CHECKS: Record<string, Check> = {
   '/nodes': (node, write) => otherName(node, write) ?? checkNode(node, write),
   '/pods': checkPod,
@@ -78,7 +82,10 @@ const NODE_FIELDS = fields(
   'spec.providerID',
   'status',
 );
-/** Not the statuses of ResourceClaims: they say which claims the node may read. */
+/**
+ * The Pod fields that a node may change. The statuses of ResourceClaims are excluded, because they determine which
+ * claims the node may read.
+ */
 const POD_FIELDS = fields(
   ...inStatus('observedGeneration', 'phase', 'conditions', 'message', 'reason', 'nominatedNodeName', 'startTime'),
   ...inStatus('hostIP', 'hostIPs', 'podIP', 'podIPs', 'qosClass', 'resize', 'allocatedResources', 'resources'),
@@ -100,16 +107,16 @@ function checkNode(node: string, write: Attributes): string | undefined {
   const [before = {}, after = {}] = [old?.metadata.labels, object.metadata.labels];
   const labels = Object.keys({ ...before, ...after })
     .filter((label) => before[label] !== after[label] && !isNodesOwnLabel(label))
-    // A server that has become an agent gives up its mark.
+    // A server that has become an agent may remove its server label.
     .filter((label) => label !== SERVER_LABEL || after[label] !== undefined)
     .toSorted();
   if (labels.length > 0)
     return `is not allowed to ${old === undefined ? 'set' : 'modify'} labels: ${labels.join(', ')}`;
-  // The Service `kubernetes` leads to these addresses.
+  // This annotation is protected because the Service `kubernetes` routes to these addresses.
   const api = object.metadata.annotations?.[API_ADDRESS_ANNOTATION] ?? '';
   if (api !== '' && api !== old?.metadata.annotations?.[API_ADDRESS_ANNOTATION])
     return `is not allowed to set the annotation ${API_ADDRESS_ANNOTATION}: only servers serve the API`;
-  // Other nodes send the packets for this range to the node.
+  // The Pod range is protected because other nodes route its packets to this node.
   const range = object.spec?.podCIDR ?? '';
   const own = range === '' || range === old?.spec?.podCIDR ? undefined : core.podCidrOf?.(view, node);
   if (own !== undefined && own !== range) return `has the Pod range ${own}, and can not set spec.podCIDR to ${range}`;
@@ -119,7 +126,10 @@ function checkNode(node: string, write: Attributes): string | undefined {
     : 'is not allowed to set metadata.ownerReferences';
 }
 
-/** `requireOwnBoundPod` has checked whose Pod is changed or deleted. */
+/**
+ * Checks a Pod write. For updates and deletes, `requireOwnBoundPod` has already checked that the Pod is bound to this
+ * node.
+ */
 function checkPod(node: string, write: Attributes): string | undefined {
   if (write.operation !== 'CREATE') return otherFields(write, POD_FIELDS);
   const pod = write.object as Pod;
@@ -136,8 +146,8 @@ function checkPod(node: string, write: Attributes): string | undefined {
 }
 
 /**
- * A kubelet replaces a status without a revision, and sends the metadata that it has seen last. A label or finalizer that was changed
- * since must stay as it is.
+ * Keeps the stored metadata in a status update. A kubelet replaces the status without a resourceVersion and sends the
+ * metadata that it saw last, so labels and finalizers changed since then must be preserved.
  */
 function keepMetadata({ subresource, options, object, old }: Attributes): void {
   if (subresource !== 'status' || options['kind'] !== 'UpdateOptions' || object === undefined || old === undefined)
@@ -169,7 +179,7 @@ const KUBELET_SIGNERS = ['kubernetes.io/kube-apiserver-client-kubelet', 'kuberne
 function checkSigningRequest(node: string, { operation, object }: Attributes): string | undefined {
   const { signerName = '', request = '' } = (object as CertificateSigningRequest | undefined)?.spec ?? {};
   if (operation !== 'CREATE' || !KUBELET_SIGNERS.includes(signerName)) return undefined;
-  // Validation refuses a request that cannot be read.
+  // A request that cannot be parsed is left to validation, which rejects it.
   const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(request)));
   const own = `system:node:${node}`;
   return names === undefined || names.commonName === own ? undefined : `can only create a node CSR with CN=${own}`;
@@ -182,7 +192,10 @@ function otherFields({ object, old }: Attributes, allowed: ReadonlySet<string>):
 
 const isEmpty = (value: unknown): boolean =>
   value === undefined || value === null || value === '' || (Array.isArray(value) && value.length === 0);
-/** An empty field and an absent one mean the same, but a label without a value is still a label. */
+/**
+ * Matches the paths of labels and annotations. Elsewhere an empty field equals an absent one, but a label with an empty
+ * value is still a label.
+ */
 const MAP_ENTRY = /^metadata\.(?:labels|annotations)\./;
 
 /** The path of the first field that differs and is not allowed to. */
@@ -215,7 +228,8 @@ export function requireOwnBoundPod(kind: Kind, identity: Identity, object: Named
 }
 
 /**
- * A node may ask for tokens of Pods that are bound to it, and for audiences that those Pods name. @throws ApiError 403.
+ * A node may request tokens only for Pods that are bound to it, and only for audiences that those Pods name. @throws
+ * ApiError 403.
  */
 export function requireOwnToken(
   core: Uses<'decoded'>,

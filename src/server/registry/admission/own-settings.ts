@@ -1,6 +1,6 @@
 /**
- * Cluster-wide settings are validated when they are written, so that
- * the writer sees the error. An existing error blocks no other change. Writing them where they have no effect gives a warning.
+ * Validates cluster-wide settings when they are written, so that the writer sees the error. An existing error does not
+ * block other changes. Writing settings where they have no effect produces a warning.
  */
 import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';

@@ -1,6 +1,6 @@
 /**
- * The resources that a Pod asks for as a whole: the sum of its containers, init containers as they run, overhead (KEP-753,
- * KEP-2837).
+ * Computes a Pod's total resources: the sum of its containers, its init containers while they run, and its overhead
+ * (KEP-753, KEP-2837).
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
@@ -37,7 +37,7 @@ export function podResources(spec: PodSpec, side: Side): Quantities {
   const whole = quantitiesOf((spec as { resources?: Record<Side, Record<string, string>> }).resources?.[side]);
   for (const [name, quantity] of whole) if (POD_LEVEL.test(name)) total.set(name, quantity);
   for (const [name, quantity] of quantitiesOf(spec.overhead)) {
-    // The overhead alone is no limit.
+    // Overhead is added to a limit only if the Pod has a limit for that resource.
     if (side === 'requests' || total.has(name)) add(total, new Map([[name, quantity]]));
   }
   return total;

@@ -1,4 +1,7 @@
-/** PodSecurity for namespaces: their labels must be readable, and a stricter policy warns which Pods violate it already. */
+/**
+ * PodSecurity for Namespaces: their labels must be valid, and a stricter policy produces warnings about the Pods that
+ * already violate it.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Policy } from '#src/api/pod-security.ts';
 import { invalid } from '#src/api/validation.ts';
@@ -9,10 +12,13 @@ import { checkLabels, isStricter, policiesOf, textOf } from './pod-security-poli
 import { violationsIn } from './pod-security-verdict.ts';
 
 const PODS = fixedKind('', 'v1', 'pods');
-/** The most Pods of one namespace that are checked for the warnings. */
+/** The maximum number of Pods in a namespace that are checked for the warnings. */
 const PODS_MAX = 3000;
 
-/** @throws ApiError 422 for a new label that cannot be read. */
+/**
+ * Validates a Namespace's PodSecurity labels, and adds the warnings. @throws ApiError 422 for a new label that is
+ * invalid.
+ */
 export function judgeNamespace(attributes: Attributes, namespace: NamedObject): void {
   const { core, kind, old, name, warnings } = attributes;
   const causesOf = (labels: Record<string, string> = {}): Causes => {
@@ -36,7 +42,7 @@ function warningsFor({ core, view, name }: Attributes, enforce: Policy): string[
   const found = core.lookups.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
   const pods = found.slice(0, PODS_MAX);
   const { runtimeClasses } = core.config.podSecurity.exemptions;
-  /** The names of Pods by what is wrong with them. */
+  /** The names of the violating Pods, keyed by their violations. */
   const wrong = new Map<string, string[]>();
   for (const pod of pods) {
     if (runtimeClasses.includes(pod.spec?.runtimeClassName ?? '')) continue;

@@ -1,6 +1,6 @@
 /**
- * The policy that the labels of a namespace name, with the defaults and exemptions of the settings. Source: Kubernetes 1.36
- * pod-security-admission/api.
+ * The PodSecurity policy that a namespace's labels select, with the defaults and exemptions from the settings. Source:
+ * Kubernetes 1.36 pod-security-admission/api.
  */
 import { type Mode, MODES, type PodSecuritySettings, type Policy, type SecurityLevel } from '#src/api/pod-security.ts';
 import type { Causes } from '#src/api/validation/causes.ts';
@@ -23,7 +23,10 @@ export const isStricter = (one: Policy, other: Policy): boolean =>
 
 type Labels = Readonly<Record<string, string>>;
 
-/** A label that cannot be read counts as the strictest level for `enforce`, and as none for the modes that only report. */
+/**
+ * Returns the policy for each mode. An invalid label counts as the strictest level for `enforce`, and as no restriction
+ * for the modes that only report.
+ */
 export function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): Record<Mode, Policy> {
   const read = (mode: Mode): Policy => {
     const level = labels[LABEL_PREFIX + mode];

@@ -1,4 +1,4 @@
-/** The violations of one policy in a Pod, and their text. */
+/** Finds a Pod's violations of one PodSecurity policy, and formats them. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { type Policy, type Violation, violationsOf } from '#src/api/pod-security.ts';
 import { textOf } from './pod-security-policy.ts';
@@ -9,7 +9,7 @@ export function violationsIn({ level, version }: Policy, pod: Pod): Violation[] 
   return violationsOf(level, minor, pod);
 }
 
-/** Undefined: the Pod fits. */
+/** Describes the violations; undefined if the Pod complies. */
 export function violationText(policy: Policy, pod: Pod): string | undefined {
   const found = violationsIn(policy, pod);
   if (found.length === 0) return undefined;

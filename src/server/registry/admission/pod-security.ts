@@ -20,7 +20,7 @@ import { violationText } from './pod-security-verdict.ts';
 const NAMESPACES = fixedKind('', 'v1', 'namespaces');
 const NODES = fixedKind('', 'v1', 'nodes');
 const PREFIX = 'pod-security.kubernetes.io/';
-/** Subresources whose writes bring no new containers. */
+/** The subresources whose writes add no new containers. */
 const EXEMPT_SUBRESOURCES = [
   'exec',
   'attach',
@@ -32,7 +32,10 @@ const EXEMPT_SUBRESOURCES = [
   'status',
   'resize',
 ];
-/** Kinds that create Pods: they are reported by warn and audit, never refused. */
+/**
+ * The path of the Pod template in kinds that create Pods. These kinds are reported by warn and audit, but never
+ * rejected.
+ */
 const TEMPLATE_PATHS: Record<string, string[]> = {
   podtemplates: ['template'],
   cronjobs: ['spec', 'jobTemplate', 'spec', 'template'],
@@ -64,7 +67,8 @@ export const podSecurity: AdmissionPlugin = {
 function validatePod(attributes: Attributes, object: NamedObject): void {
   const pod = object as NamedObject & Pod;
   const old = attributes.old as Pod | undefined;
-  // A Pod that was admitted stays, even if the policy has become stricter: only other containers are checked.
+  // An admitted Pod is not rejected later, even if the policy has become stricter; it is checked again only if its
+  // containers change.
   if (old !== undefined && deepEqual(containersOf(old), containersOf(pod))) return;
   if (isExempt(attributes, pod)) return;
   const policies = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity);
@@ -77,14 +81,20 @@ function validatePod(attributes: Attributes, object: NamedObject): void {
   warnAndAudit(attributes, policies, pod);
 }
 
-/** Undefined: nothing is enforced for this new Pod. A mirror Pod only shows what its node runs already. */
+/**
+ * Returns the level enforced for a new Pod; undefined if none is. A mirror Pod is exempt, since it only reflects what
+ * its node already runs.
+ */
 function enforcedLevel(attributes: Attributes, pod: Pod): SecurityLevel | undefined {
   const { level } = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity).enforce;
   const isMirror = nodeNameOf(attributes.identity) !== undefined;
   return level === 'privileged' || isMirror || isExempt(attributes, pod) ? undefined : level;
 }
 
-/** Refuses at once a Pod that no node of the cluster could isolate, so that its creator learns why. @throws ApiError 403. */
+/**
+ * Rejects a Pod that no node in the cluster could isolate, so that its creator learns why immediately. @throws ApiError
+ * 403.
+ */
 function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod): void {
   const level = isolatedLevelOf(pod);
   if (level === undefined) return;
@@ -95,11 +105,11 @@ function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod):
     const { items } = view.range({ ...range, limit, bytesMax: Infinity, uncounted: true });
     return items.length > 0 && items.every(({ value }) => runsProcesses(core.decoded.peek(NODES, value) as Node));
   };
-  // In most clusters the first node settles it.
+  // The first node is checked on its own before all of them, because in most clusters that settles the question.
   if (haveNoContainers(1) && haveNoContainers(0)) throw forbidden(kind, name, whyNotIsolated(level));
 }
 
-/** What may change in a Pod and matters here. A scheduling gate or a toleration does not. */
+/** Returns the mutable parts of a Pod that matter for PodSecurity. Scheduling gates and tolerations do not. */
 const containersOf = ({ spec }: Pod): unknown[] =>
   [spec?.initContainers, spec?.containers, spec?.ephemeralContainers].map((containers) => containers ?? []);
 
@@ -109,7 +119,7 @@ function validateTemplate(attributes: Attributes, object: NamedObject): void {
   warnAndAudit(attributes, policiesOf(labelsOf(attributes), attributes.core.config.podSecurity), template);
 }
 
-/** The settings exempt whole namespaces, users and runtime classes. */
+/** Whether the settings exempt the write's namespace, user or runtime class. */
 function isExempt({ core, namespace = '', identity, annotations }: Attributes, { spec }: Pod): boolean {
   const { namespaces, usernames, runtimeClasses } = core.config.podSecurity.exemptions;
   const reason = namespaces.includes(namespace)

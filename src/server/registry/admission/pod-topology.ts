@@ -8,7 +8,7 @@ import { isPodKind, fixedKind, type AdmissionPlugin } from './attributes.ts';
 const NODES = fixedKind('', 'v1', 'nodes');
 const KEYS = [REGION_LABEL, ZONE_LABEL] as const;
 
-/** This covers Pods that are created with a node; other Pods get the labels with their binding. */
+/** This plugin covers Pods that are created with a node name; other Pods get the labels with their binding. */
 export const podTopology: AdmissionPlugin = {
   name: 'PodTopologyLabels',
   mutate({ core, view, operation, kind, subresource, object }) {
@@ -19,7 +19,7 @@ export const podTopology: AdmissionPlugin = {
   },
 };
 
-/** Undefined: the node has no such labels, or does not exist (yet). */
+/** Returns a node's zone and region labels; undefined if the node has none, or does not exist (yet). */
 export function topologyLabels(
   { lookups }: Pick<RegistryCore, 'lookups'>,
   view: StoreView,

@@ -1,4 +1,7 @@
-/** The common part of validating and mutating policies: which are bound, to which writes, with which parameters. */
+/**
+ * The code shared by validating and mutating admission policies: which policies are bound, to which writes, and with
+ * which parameters.
+ */
 import { lazyMap, type CelValue } from '#src/api/cel/cel.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import type {
@@ -34,11 +37,11 @@ export interface BoundPolicy<P, B> {
   binding: B;
   /** The version in which the policy sees the object. */
   shown: Kind;
-  /** `missing`: the binding demands parameters, and there are none. */
+  /** The parameter objects; 'missing' if the binding requires parameters and there are none. */
   params: (NamedObject | undefined)[] | 'missing';
 }
 
-/** The matches in the order of policies, then of bindings. */
+/** Returns the policies and bindings that apply to a write, ordered by policy and then by binding. */
 export function boundPolicies<P extends AnyPolicy, B extends AnyBinding>(
   attributes: Attributes,
   resources: { policies: string; bindings: string },
@@ -73,7 +76,7 @@ function matchingOf(resources: MatchResources | undefined, name: string): Matchi
   return { ...resources, rules: named(resources?.resourceRules), excluded: named(resources?.excludeResourceRules) };
 }
 
-/** A binding without rules of its own has those of its policy. */
+/** Whether a binding applies to the write. A binding without its own rules uses those of its policy. */
 function concernsBinding(attributes: Attributes, { spec }: AnyBinding): boolean {
   const resources = spec?.matchResources;
   if (resources === undefined) return true;
@@ -82,7 +85,7 @@ function concernsBinding(attributes: Attributes, { spec }: AnyBinding): boolean 
   return matchedKind(matchingOf(own, attributes.name), attributes) !== undefined;
 }
 
-/** A policy without parameters is evaluated once, with `undefined`. */
+/** Returns the parameter objects of a binding. A policy without parameters is evaluated once, with `undefined`. */
 function paramsOf(
   attributes: Attributes,
   paramKind: ParamKind | undefined,
@@ -107,7 +110,7 @@ function paramsOf(
   return found.length === 0 ? 'missing' : found;
 }
 
-/** A variable is evaluated at its first use; each may use those before it. */
+/** Returns a policy's variables. Each is evaluated on first use, and may use those declared before it. */
 export function variablesOf(
   { core }: Attributes,
   variables: readonly Variable[] = [],

@@ -58,7 +58,7 @@ interface Found {
   preemptionPolicy: string;
 }
 
-/** The priority of a Pod that names no class: that of the lowest global default, or else zero. */
+/** Resolves a PriorityClass by name. A Pod that names no class gets the lowest global default, or else zero. */
 function classOf(attributes: Attributes, name: string): Found | undefined {
   const classes = classesOf(attributes);
   const found =
@@ -72,7 +72,7 @@ function classOf(attributes: Attributes, name: string): Found | undefined {
   return value === undefined ? undefined : { name, value, preemptionPolicy };
 }
 
-/** @throws ApiError 403. */
+/** Rejects a second global default class. @throws ApiError 403. */
 function requireOneDefault(attributes: Attributes): void {
   const { kind, object, name } = attributes;
   if ((object as PriorityClass | undefined)?.globalDefault !== true) return;

@@ -14,10 +14,10 @@ import type { NamedObject } from '../raw.ts';
 import { isPodKind } from './attributes.ts';
 import { podResources } from './pod-resources.ts';
 
-/** Resource name → units. */
+/** The units used, keyed by resource name. */
 export type Usage = Map<string, number>;
 
-/** Kinds that quotas may also count by their bare names, as they always could. */
+/** The kinds that quotas may also count by their plain names, without the `count/` prefix. */
 const BARE_NAMES = [
   'configmaps',
   'persistentvolumeclaims',
@@ -27,8 +27,8 @@ const BARE_NAMES = [
   'services',
 ];
 /**
- * A Pod that should have ended this long ago is on a node that does not answer. It no longer counts, since its successor needs
- * the quota.
+ * A Pod that should have terminated this long ago is on an unresponsive node. It no longer counts, since its
+ * replacement needs the quota.
  */
 const OVERDUE_MS = 60_000;
 /** Requests that a quota may name without the prefix `requests.`. */
@@ -44,13 +44,14 @@ export function unitsOf(resource: string, quantity: Quantity): number {
   return Math.max(0, Math.min(units, Number.MAX_SAFE_INTEGER));
 }
 
-/** A quantity as written in a quota: `500m`, `1Gi`. */
+/** Formats units as a quantity in the style of the quota's value `like`: `500m`, `1Gi`. */
 export function textOf(resource: string, units: number, like: string): string {
   const { format } = parseQuantity(like);
   const nano = BigInt(units) * (isCpu(resource) ? 1_000_000n : 1_000_000_000n);
   const text = formatQuantity({ nano, format });
   if (!/memory|storage|hugepages-/.test(resource) || resource.endsWith('claims')) return text;
-  // Pods may ask for `1G` under a limit of `4Gi`, or the other way round.
+  // The shorter of the binary and decimal forms is preferred, since Pods may request `1G` under a limit of `4Gi`, or
+  // the other way round.
   const other = formatQuantity({ nano, format: format === 'BinarySI' ? 'DecimalSI' : 'BinarySI' });
   return other.length < text.length - 1 ? other : text;
 }
@@ -59,7 +60,7 @@ export function countName({ group, resource }: Pick<Kind, 'group' | 'resource'>)
   return `count/${resource}${group === '' ? '' : `.${group}`}`;
 }
 
-/** The usage at the wall time `nowMs`. */
+/** Returns an object's quota usage at the wall-clock time `nowMs`. */
 export function usageOf(kind: Kind, object: NamedObject, nowMs: number): Usage {
   const usage: Usage = new Map([[countName(kind), 1]]);
   if (kind.group !== '') return usage;
@@ -75,7 +76,7 @@ export function isOverdue({ metadata: { deletionTimestamp } }: Pick<NamedObject,
 }
 
 function addPod(usage: Usage, pod: Pod, nowMs: number): void {
-  // A Pod that has ended counts only as a stored object.
+  // A finished Pod counts only as a stored object.
   if (hasEnded(pod) || pod.spec === undefined) return;
   if (isOverdue(pod, nowMs)) return;
   usage.set('pods', 1);
@@ -110,7 +111,10 @@ function addClaim(usage: Usage, { spec, metadata }: Claim): void {
   usage.set(`${className}.storageclass.storage.k8s.io/persistentvolumeclaims`, 1);
 }
 
-/** Most scopes are about Pods, and one is about claims: a quota with a scope applies to no other kind. */
+/**
+ * Whether a quota's scopes match an object. Most scopes apply to Pods and one to claims; a quota with a scope applies
+ * to no other kind.
+ */
 export function concerns(quota: ResourceQuota, kind: Kind, object: NamedObject): boolean {
   const scopes: ScopedResourceSelectorRequirement[] = [
     ...(quota.spec?.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
@@ -142,7 +146,10 @@ function inScope({ scopeName, operator, values }: ScopedResourceSelectorRequirem
   }
 }
 
-/** A claim may have a present, a former and a future class; it is enough that one of them matches. */
+/**
+ * Whether a claim matches the scope's class. A claim may have a current, a former and a future class, and any one of
+ * them may match.
+ */
 function hasClass(
   { operator, values }: ScopedResourceSelectorRequirement,
   { spec, status }: PersistentVolumeClaim,

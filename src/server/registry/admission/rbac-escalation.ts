@@ -10,7 +10,7 @@ import type { NamedObject } from '../raw.ts';
 const GROUP = 'rbac.authorization.k8s.io';
 const ROLES = ['roles', 'clusterroles'];
 const BINDINGS = ['rolebindings', 'clusterrolebindings'];
-/** Missing rules that one refusal lists. */
+/** The maximum number of missing rules listed in one error. */
 const SHOWN_MAX = 32;
 
 export const rbacEscalation: AdmissionPlugin = {
@@ -26,8 +26,8 @@ export const rbacEscalation: AdmissionPlugin = {
 };
 
 /**
- * All that may influence who gets what: labels aggregate a role, and controllers read annotations. The garbage collector changes
- * the rest without holding the permissions of the object.
+ * Returns the parts of an object that may influence who gets which permissions: labels aggregate roles, and controllers
+ * read annotations. The garbage collector changes the other metadata without holding the object's permissions.
  */
 function grantOf(object: NamedObject): object {
   const { labels = {}, annotations = {} } = object.metadata;
@@ -45,7 +45,7 @@ function validateRole(attributes: Attributes): void {
   const role = object as ClusterRole;
   const before = old as ClusterRole | undefined;
   if (may(attributes, 'escalate', name, kind.resource)) return;
-  // An aggregated role may get any rule later, so that its writer must hold every permission.
+  // An aggregated role may gain any rule later, so its writer must hold every permission.
   const all = [
     { verbs: ['*'], apiGroups: ['*'], resources: ['*'] },
     { verbs: ['*'], nonResourceURLs: ['*'] },
@@ -64,7 +64,7 @@ function validateBinding(attributes: Attributes): void {
   requireHeld(attributes, rules);
 }
 
-/** @throws ApiError 403 that lists the missing permissions. */
+/** Requires the writer to hold the given rules. @throws ApiError 403, which lists the missing permissions. */
 function requireHeld(attributes: Attributes, wanted: readonly PolicyRule[]): void {
   const { core, identity, kind, name, namespace } = attributes;
   const held = core.rbac.rulesOf(identity, kind.namespaced ? namespace : undefined);

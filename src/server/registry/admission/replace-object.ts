@@ -1,4 +1,4 @@
-/** Puts the result of mutating webhooks and policies in the place of the object. */
+/** Replaces the object of a write with the result of mutating webhooks and policies. */
 import type { NamedObject } from '../raw.ts';
 
 /** Replaces the body of a subresource, but not its kind. */

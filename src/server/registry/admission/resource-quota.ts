@@ -1,7 +1,7 @@
 /**
- * ResourceQuota, counted in the transaction of the write: each resource of a quota is a bounded counter, so that writes at the
- * same time can neither exceed it nor block each other. `status.used` is a copy of the counters. The leader makes that copy and
- * also recounts (quota-keeper.ts).
+ * ResourceQuota, charged in the write's own transaction: each resource of a quota is a bounded counter, so concurrent
+ * writes can neither exceed it nor block each other. `status.used` is a copy of the counters. The leader maintains that
+ * copy and also recounts (quota-keeper.ts).
  */
 import type { Kind } from '#src/api/kinds.ts';
 import type { Container } from '#src/api/objects/container.ts';
@@ -40,7 +40,7 @@ interface State {
   view: StoreView;
 }
 
-/** The operations that give back the usage of a removed object. */
+/** Returns the operations that release the quota usage of a removed object. */
 export function releaseQuota(at: State, kind: Kind, object: NamedObject, nowMs: number): Operation[] {
   const { view } = at;
   const { namespace } = object.metadata;
@@ -92,7 +92,10 @@ interface Charge {
   hard: string;
 }
 
-/** @throws ApiError 403 when the quota would be exceeded, or is not counted yet. */
+/**
+ * Computes what a write adds to a quota's counters. @throws ApiError 403 if the quota would be exceeded, or has not
+ * been counted yet.
+ */
 function chargesOf(
   attributes: Attributes,
   quota: ResourceQuota,

@@ -12,7 +12,7 @@ import { isPodKind, fixedKind, type AdmissionPlugin, type Attributes } from './a
 
 const ACCOUNTS = fixedKind('', 'v1', 'serviceaccounts');
 const DEFAULT = 'default';
-/** The name of the volume: this prefix and five characters. */
+/** The prefix of the token volume's name, which is followed by five random characters. */
 const ACCESS_VOLUME = 'kube-api-access-';
 const ACCESS_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
@@ -57,7 +57,7 @@ function mountToken({ core }: Attributes, spec: NonNullable<Pod['spec']>): void 
   if (known === undefined) spec.volumes = [...volumes, accessVolume(name)];
 }
 
-/** The volume has its defaults already, since defaulting is over at this point. */
+/** Returns the token volume with its defaults filled in, since defaulting has already run. */
 function accessVolume(name: string): Volume {
   return {
     name,
@@ -76,7 +76,10 @@ function accessVolume(name: string): Volume {
   };
 }
 
-/** @throws ApiError 403 for an account that does not exist; `default` appears a moment after its namespace. */
+/**
+ * Returns the Pod's ServiceAccount. `default` may be missing, since it is created shortly after its namespace. @throws
+ * ApiError 403 for any other account that does not exist.
+ */
 function accountOf({ core, view, kind, namespace, name: pod }: Attributes, name: string): ServiceAccount | undefined {
   const account = core.lookups.one(view, ACCOUNTS, namespace, name);
   if (account !== undefined) return account as ServiceAccount;
@@ -85,7 +88,7 @@ function accountOf({ core, view, kind, namespace, name: pod }: Attributes, name:
   throw forbidden(kind, pod, why);
 }
 
-/** A mirror Pod of a static Pod may not use objects of the API. @throws ApiError 403. */
+/** Rejects a mirror Pod that refers to API objects. @throws ApiError 403. */
 function requirePlainMirror({ kind, name }: Attributes, pod: Pod): void {
   const { spec } = pod;
   if ((spec?.serviceAccountName ?? '') !== '' || (spec?.serviceAccount ?? '') !== '')

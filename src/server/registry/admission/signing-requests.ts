@@ -42,7 +42,10 @@ function requireLeave(
   if (!isLeft) throw forbidden(kind, name, `user not permitted to ${verb} requests with signerName "${signerName}"`);
 }
 
-/** Otherwise a user who may approve client certificates could become an administrator. */
+/**
+ * Rejects forbidden subjects in a client certificate request. Otherwise a user who may approve client certificates
+ * could become an administrator.
+ */
 function restrictSubject({ kind, name }: Attributes, { spec }: CertificateSigningRequest): void {
   if (spec.signerName !== CLIENT) return;
   const names = readSigningRequest(new TextDecoder().decode(Uint8Array.fromBase64(spec.request ?? '')));

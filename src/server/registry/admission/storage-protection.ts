@@ -1,6 +1,7 @@
 /**
- * StorageObjectInUseProtection: a claim, volume or class of attributes has its finalizer from its first moment, so that a delete which comes before the
- * controller has seen the object cannot take it from a Pod. The controllers remove the finalizers.
+ * StorageObjectInUseProtection: a claim, volume or VolumeAttributesClass gets its finalizer on creation, so that a
+ * delete which arrives before the controller has seen the object cannot take it away from a Pod. The controllers remove
+ * the finalizers.
  */
 import type { Kind } from '#src/api/kinds.ts';
 import { ATTRIBUTES_CLASS_PROTECTION, CLAIM_PROTECTION, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';

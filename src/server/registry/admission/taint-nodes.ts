@@ -11,7 +11,8 @@ export const taintNodes: AdmissionPlugin = {
   mutate({ operation, kind, object }) {
     if (operation !== 'CREATE' || kind !== NODES) return;
     const node = object as Node;
-    // Kubernetes taints this one too, and its controller removes the taint a moment later.
+    // A Node that is created Ready is not tainted. Kubernetes taints it too, and its controller removes the taint a
+    // moment later.
     if (isConditionTrue(node.status?.conditions, 'Ready')) return;
     const taints = node.spec?.taints ?? [];
     if (taints.some(({ key, effect }) => key === NOT_READY_TAINT && effect === 'NoSchedule')) return;

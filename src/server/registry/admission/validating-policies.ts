@@ -35,7 +35,7 @@ export const validatingPolicies: AdmissionPlugin = {
   },
 };
 
-/** @throws ApiError when a binding denies. */
+/** Evaluates the validating policies for a write. @throws ApiError if a binding denies it. */
 export function judgeByPolicies(attributes: Attributes): void {
   const all = boundPolicies<Policy, Binding>(attributes, {
     policies: 'validatingadmissionpolicies',
@@ -101,7 +101,10 @@ function annotate(
   }
 }
 
-/** Each value is listed once, since all bindings and parameters of a policy report under the same key. */
+/**
+ * Adds a value to an audit annotation unless it is already listed, since all bindings and parameters of a policy report
+ * under the same key.
+ */
 function addValue(annotations: Record<string, string>, key: string, value: string): void {
   const known = annotations[key]?.split(', ') ?? [];
   if (!known.includes(value)) annotations[key] = [...known, value].join(', ');

@@ -26,7 +26,7 @@ export interface ReviewResponse {
 
 export interface Call {
   attributes: Attributes;
-  /** The version of AdmissionReview that the webhook asked for. */
+  /** The kind and version in which the webhook sees the object. */
   shown: Kind;
   clientConfig: WebhookClientConfig;
   timeoutSeconds: number | undefined;
@@ -39,12 +39,13 @@ interface Asked {
   answer: Promise<ReviewResponse>;
 }
 
-/** What webhooks were asked for each request that is being planned. */
+/** The webhook calls already made for each request that is being planned. */
 const asked = new WeakMap<Attributes['request'], Asked[]>();
 
 /**
- * A write is replanned when it is refused by a state that is not confirmed yet, or lost a race. A webhook that then would see the
- * same again is not called: its first answer counts. Throws plain errors, whose message continues the text `failed calling webhook`.
+ * Calls a webhook, or reuses its earlier response. A write is replanned when it was rejected based on unconfirmed
+ * state, or lost a race; if the webhook would then see the same review again, its first response is used. Throws plain
+ * errors, whose message continues the text `failed calling webhook`.
  */
 export async function askWebhook(call: Call): Promise<ReviewResponse> {
   const { attributes, clientConfig } = call;
@@ -78,7 +79,7 @@ function requestOf({ attributes, shown }: Call): Record<string, unknown> {
   return { ...describeRequest({ attributes, shown }), object: as(object), oldObject: as(old) };
 }
 
-/** The request of a review, without its uid and the objects. */
+/** Builds the request of an AdmissionReview, without its uid and the objects. */
 export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' | 'shown'>): Record<string, unknown> {
   const { kind, subresource, identity, operation, body, options } = attributes;
   const gvk = (one: BodyKind) => ({ group: one.group, version: one.version, kind: one.kind });
@@ -100,7 +101,7 @@ export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' |
   };
 }
 
-/** An answer in v1beta1 need not repeat the uid or name the type of its patch. */
+/** Parses the webhook's response. A v1beta1 response need not repeat the uid or name the type of its patch. */
 function responseOf(body: Uint8Array, uid: string, version: ReviewVersion): ReviewResponse {
   let review: { kind?: string; apiVersion?: string; response?: ReviewResponse } | null;
   try {

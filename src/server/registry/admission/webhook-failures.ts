@@ -1,4 +1,7 @@
-/** Reports a webhook that cannot be called: once in the log, and as a problem for as long as writes meet the failure. */
+/**
+ * Reports a webhook that cannot be called: once in the log, and as a problem for as long as writes keep hitting the
+ * failure.
+ */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -14,7 +17,9 @@ const IGNORED: ExpiringProblemKind = {
 };
 const REFUSED: ExpiringProblemKind = { ...IGNORED, effect: 'Writes that this webhook must check are refused.' };
 
-/** The refusal of a write whose webhook has failed. It is reported already, and is no failure of the API server. */
+/**
+ * The error for a write whose webhook has failed. It has already been reported, and is not a failure of the API server.
+ */
 export class WebhookRefusal extends FinalRefusal {
   constructor(message: string) {
     super(500, 'InternalError', `Internal error occurred: ${message}`);

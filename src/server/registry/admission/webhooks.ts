@@ -28,7 +28,7 @@ import { replaceBody, replaceContent } from './replace-object.ts';
 import { askWebhook, type ReviewResponse } from './webhook-call.ts';
 import { WebhookRefusal } from './webhook-failures.ts';
 
-/** Validating webhooks that one write calls at the same time. */
+/** The maximum number of validating webhooks that one write calls concurrently. */
 const PARALLEL_CALLS_MAX = 16;
 
 type Webhook = MutatingWebhook | ValidatingWebhook;
@@ -55,8 +55,8 @@ function concernedOf<T extends Webhook>(attributes: Attributes, resource: string
 }
 
 /**
- * Undefined: no webhook applies. `again` runs the mutating plugins once more if a webhook has changed the object, or if a
- * policy did so before (`changed`).
+ * Calls the mutating webhooks; returns undefined if none applies. `again` runs the mutating plugins once more if a
+ * webhook has changed the object, or if a policy did so earlier (`changed`).
  */
 export function callMutating(attributes: Attributes, changed: boolean, again: () => void): Promise<void> | undefined {
   const concerned = concernedOf<MutatingWebhook>(attributes, 'mutatingwebhookconfigurations');
@@ -118,7 +118,7 @@ async function mutateOnce(attributes: Attributes, one: Concerned<MutatingWebhook
   return JSON.stringify(object) !== before;
 }
 
-/** @throws ApiError 500: the webhook sent a patch that does not fit. */
+/** Applies a webhook's patch. @throws ApiError 500 if the patch cannot be applied. */
 function patchedObject(
   { webhook }: Concerned<Webhook>,
   type: PatchedType,
@@ -133,7 +133,10 @@ function patchedObject(
   }
 }
 
-/** Undefined: no webhook applies. If several refuse, the first in the order of the configurations counts. */
+/**
+ * Calls the validating webhooks; returns undefined if none applies. If several reject the write, the first in
+ * configuration order is reported.
+ */
 export function callValidating(attributes: Attributes): Promise<void> | undefined {
   const concerned = concernedOf<ValidatingWebhook>(attributes, 'validatingwebhookconfigurations');
   return concerned.length === 0 ? undefined : runValidating(attributes, concerned);
@@ -149,7 +152,8 @@ async function runValidating(attributes: Attributes, concerned: Concerned<Valida
 }
 
 /**
- * The answer of a webhook that allows the write; undefined when it was not called or its failure is ignored. @throws ApiError.
+ * Calls one webhook, and returns its response if it allows the write; undefined if it was not called or its failure is
+ * ignored. @throws ApiError.
  */
 async function ask(
   attributes: Attributes,
@@ -223,7 +227,7 @@ function denied(attributes: Attributes, name: string, { status }: ReviewResponse
     : new RefusalOfObject({ key, revision }, code, reason, message, extra);
 }
 
-/** Only texts are passed on, whatever the webhook has sent. */
+/** Copies only the string fields of the details, whatever the webhook has sent. */
 function detailsOf({ causes, ...rest }: StatusDetails): StatusDetails {
   const texts = <T extends object>(from: T, names: string[]): T =>
     Object.fromEntries(

@@ -1,10 +1,11 @@
 /**
- * Encryption at rest: Secrets, and what else the operator names, are in the store as encrypted values, and so in the log, in
- * snapshots, on other members and in backups. Values are encrypted before they are proposed and opened when the registry reads them,
- * so that conditions, revisions, watches and the hashes of replicas work as for any other value.
+ * Encryption at rest: Secrets, and other resources that the operator names, are stored as encrypted values, and so are
+ * encrypted in the log, in snapshots, on other members and in backups. Values are encrypted before they are proposed
+ * and decrypted when the registry reads them, so conditions, revisions, watches and replica hashes work as for any
+ * other value.
  * Owns: the records below /kontiki/sealing/.
- * Read next: keyring.ts (the form of a value, the records), opened-view.ts, keeper.ts (the
- * leader's work), orders.ts (what an operator can ask for).
+ * Read next: keyring.ts (the format of a value, the records), opened-view.ts, keeper.ts (the leader's work), orders.ts
+ * (the operator's commands).
  */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -27,25 +28,27 @@ export interface SealingOptions extends Pick<
   'isNew' | 'commandVersion' | 'appliedIndex' | 'forgetHistory'
 > {
   crypto: Crypto;
-  /** The cluster's own keys at this state. The first one seals the keys in the store; all of them open. */
+  /** The cluster keys for a given state. The first one encrypts the data keys in the store; all of them can decrypt. */
   clusterKeys: ClusterKeys;
   random: Random;
   clock: Clock;
   log: Log;
-  /** The store as it is. */
+  /** The proposer and reader of the raw store, with values as they are stored. */
   proposer: Proposer;
   reader: Reader;
 }
 
 export interface Sealing {
-  /** For the registry: they know only values in clear. */
+  /** The proposer and reader for the registry, which deal only in plaintext values. */
   proposer: Proposer;
   reader: Reader;
   keeper: SealingKeeper;
   orders: SealingOrders;
-  /** Returns true if the objects of this resource are confidential. */
+  /** Whether the objects of this resource are to be encrypted. */
   isWanted: (group: string, resource: string) => boolean;
-  /** No log entry before this index may stay on a disk, and no snapshot from before it; 0: any may. */
+  /**
+   * Returns the log index before which no log entry or snapshot may remain on any disk; 0 if there is no such limit.
+   */
   cleanIndex(): number;
 }
 
@@ -86,14 +89,17 @@ interface SealingProposerOptions {
   clock: Clock;
   keyring: Keyring;
   view: () => StoreView;
-  /** How long a write waits for the first key, in ms: a new cluster has it soon after its first leader. 0: not at all. */
+  /**
+   * How long a write waits for the first key, which a new cluster has soon after its first election. 0 means no wait.
+   */
   patienceMs: number;
 }
 
 /**
- * Encrypts values on their way into the log. A condition goes with each: the key, or the wish to have this resource in clear, is still
- * that of the cluster when the entry is applied. So a node that is behind writes nothing in clear and uses no key that is about to be
- * dropped; its write is planned again.
+ * Wraps a proposer so that it encrypts values on their way into the log. Each transaction gets a condition: when the
+ * entry is applied, the key, or the setting to store this resource in plaintext, must still be current. So a node that
+ * is behind never writes plaintext by mistake and never uses a key that is about to be dropped; its write is replanned
+ * instead.
  */
 function sealingProposer(options: SealingProposerOptions): Proposer {
   const { proposer, clock, keyring, view } = options;
@@ -109,7 +115,7 @@ function sealingProposer(options: SealingProposerOptions): Proposer {
   }
 
   return {
-    // Not async: other writes cost no promise more.
+    // This method is not async, so that other writes do not pay for an extra promise.
     propose(transactions, how) {
       const settings = keyring.settings(view());
       const prefixes = settings === undefined ? FIRST_PREFIXES : prefixesIn(settings);
@@ -140,7 +146,7 @@ function sealedOf(
         ? { ...one, ...sealHalves(crypto, by, one.key, one) }
         : one,
     );
-    // The last: callers know their own conditions by number.
+    // The new condition goes last, because callers identify their own conditions by index.
     return { conditions: [...transaction.conditions, still], operations };
   });
 }

@@ -1,10 +1,10 @@
 /**
- * The leader's work on encrypted values. It makes the first key, gives each value the form that the settings want, and drops old
- * keys. All of its progress is in the store, so that another leader can resume at any step:
+ * The leader's work on encrypted values. It creates the first key, rewrites each value into the form that the settings
+ * require, and drops old keys. All its progress is in the store, so another leader can resume at any step:
  *
- *   rewriting   values in clear, or under an old key, are rewritten in small batches
- *   waiting     the history still has what was there before; a watch may ask for it
- *   clean       the old keys are dropped, and each node removes older logs and snapshots (`cleanIndex`)
+ * - rewriting: values in plaintext, or under an old key, are rewritten in small batches
+ * - waiting: the history still has the earlier versions, which a watch may request
+ * - clean: the old keys are dropped, and each node removes older logs and snapshots (`cleanIndex`)
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -44,22 +44,26 @@ const REST_MS = 20;
 const LOT_OBJECTS = 64;
 const LOT_BYTES = 256 * 1024;
 const CHECK_MS = 1000;
-/** A new cluster gets its first key before its first Secret. */
+/** The check interval in a new cluster, short so that the first key exists before the first Secret. */
 const FIRST_CHECK_MS = 20;
-/** Every other leader answers the writes that have waited for it before it looks: its first look takes several ms. */
+/**
+ * The delay before any other leader's first check. That check takes several ms, so the writes that waited for the
+ * leader go first.
+ */
 const LATER_MS = 50;
 /**
- * Stragglers are looked for this often: values that were in no wanted form after all. After a change of the settings a member that is
- * behind still writes as before, until it has them; that is over when the history ends behind the change.
+ * How often the store is rescanned for values that are in the wrong form after all. After a change of the settings, a
+ * member that is behind keeps writing in the old form until it has the change; that ends once the history is compacted
+ * past the change.
  */
 const PASS_INTERVAL_MS = 600_000;
 const STALE_PASS_INTERVAL_MS = 2000;
 const DEADLINE_MS = 10_000;
-/** A key is replaced after this time even if nobody asks for it. */
+/** A key is rotated automatically after this time. */
 export const KEY_LIFE_MS = 365 * 86_400_000;
 
 export interface KeeperOptions {
-  /** Not the registry's: the keeper sees and writes values as they are stored. */
+  /** The raw proposer, not the registry's, because the keeper reads and writes values as they are stored. */
   proposer: Proposer;
   view: () => StoreView;
   keyring: Keyring;
@@ -68,11 +72,11 @@ export interface KeeperOptions {
   random: Random;
   clock: Clock;
   log: Log;
-  /** This process has begun the cluster: nothing can have been stored in clear. */
+  /** Whether this process created the cluster, in which case nothing can have been stored in plaintext. */
   isNew: boolean;
   commandVersion: () => number;
   appliedIndex: () => number;
-  /** Gives up the history up to this revision now; leader only. */
+  /** Compacts the history up to this revision immediately. Only the leader may call it. */
   forgetHistory: (revision: number) => void;
 }
 
@@ -116,12 +120,12 @@ export function createKeeper(options: KeeperOptions): SealingKeeper {
 interface Settled {
   settings: SealingSettings;
   key: string | undefined;
-  /** Since this revision every value was found in its form. */
+  /** The revision since which every value has been in the required form. */
   revision: number;
-  /** The revision and the time of the last look. */
+  /** The revision and the time of the last scan. */
   seenRevision: number;
   atMs: number;
-  /** Values that could not be opened, and so have the form that they had. */
+  /** The number of values that could not be decrypted, and so were left in their old form. */
   unreadable: number;
 }
 
@@ -129,7 +133,7 @@ interface Settled {
 class Leadership {
   readonly #of: KeeperOptions;
   readonly #leads: () => boolean;
-  /** The settings and the revision at which every value was found in its form. */
+  /** The settings and the revision at which every value was last found in the required form. */
   #settled: Settled | undefined;
 
   constructor(of: KeeperOptions, leads: () => boolean) {
@@ -137,7 +141,7 @@ class Leadership {
     this.#leads = leads;
   }
 
-  /** Returns the time until the next round. */
+  /** Runs one round, and returns the time until the next. */
   async round(): Promise<number> {
     const { keyring, view: viewOf, commandVersion, isNew, clock } = this.#of;
     const view = viewOf();
@@ -174,7 +178,7 @@ class Leadership {
     log.info('Secrets are stored encrypted from now on', { key: id });
   }
 
-  /** Writes all values that are not in their form, until none is left. */
+  /** Rewrites all values that are not in the required form. */
   async #pass(settings: SealingSettings, active: string | undefined): Promise<void> {
     const { view, clock, log } = this.#of;
     const seenRevision = view().revision;
@@ -197,7 +201,7 @@ class Leadership {
     }
     if (written > 0) {
       log.info('stored objects were written anew', { objects: written, key: active ?? 'none' });
-      // A write may have been overtaken, so only a pass that finds nothing is the last.
+      // A rewrite may have lost a race, so the work is done only after a pass that finds nothing.
       this.#settled = undefined;
     } else if (this.#leads()) {
       const before = this.#settled;
@@ -235,7 +239,7 @@ class Leadership {
     return { lot, next: more && last !== undefined ? `${last.key}\0` : undefined, unreadable };
   }
 
-  /** Undefined when the value cannot be read; it is reported. */
+  /** Returns the operation that rewrites a value; undefined if the value cannot be decrypted, which is reported. */
   #rewritten(view: StoreView, key: Key, value: Value, by: SealKey | undefined): Operation | undefined {
     const { crypto, opener } = this.#of;
     const opened = opener.open(view, key, value);
@@ -244,17 +248,19 @@ class Leadership {
     return { type: 'put', key, ...(by === undefined ? halves : sealHalves(crypto, by, key, halves)) };
   }
 
-  /** Every value has its form since this revision. */
+  /** Runs the cleanup, once every value has been in the required form since the given revision. */
   async #finish(settings: SealingSettings, { revision: settledRevision, unreadable }: Settled): Promise<number> {
     const { view: viewOf, proposer, appliedIndex, forgetHistory, log } = this.#of;
     const view = viewOf();
     const old = keysIn(view, OLD_KEYS);
-    // An older program must not meet a value that is still encrypted, even if nobody can read it.
+    // The marker stays while any value is still encrypted, even an unreadable one, because an older release must never
+    // encounter such a value.
     const isOpen = settings.isOff === true && unreadable === 0 && view.get(SEALED_KEY) !== undefined;
     if (old.length === 0 && settings.isStale !== true && !isOpen) return CHECK_MS;
     if (view.compactedRevision <= settledRevision) {
       if (settings.isHurried !== true) return CHECK_MS;
-      // History ends only behind a later revision, and a quiet cluster may have none.
+      // The history can only be compacted up to a later revision, which an idle cluster may not have, so one is
+      // written.
       if (view.revision <= settledRevision) await this.#touch();
       forgetHistory(viewOf().revision);
       return FIRST_CHECK_MS * 5;
@@ -283,7 +289,7 @@ export function unchanged(view: StoreView): Condition {
   return { type: 'modRevision', key: SETTINGS, revision: view.get(SETTINGS)?.modRevision ?? 0 };
 }
 
-/** A new key for new values. The one before only opens from now on. */
+/** Returns the transaction that creates a new key for new values. The previous key is then used only for decryption. */
 export function rotation(
   { view: viewOf, keyring, random, clock }: Pick<KeeperOptions, 'view' | 'keyring' | 'random' | 'clock'>,
   changes: Partial<SealingSettings> = {},
@@ -307,7 +313,7 @@ export function rotation(
   };
 }
 
-/** The keys for new values become keys that only open. */
+/** Returns the operations that turn the active keys into decrypt-only keys. */
 export function retired(view: StoreView): Operation[] {
   return keysIn(view, SEALING_KEY).flatMap(({ id, record }): Operation[] => [
     { type: 'delete', key: SEALING_KEY + id },

@@ -1,13 +1,14 @@
 /**
- * The keys of encrypted values, and what is to be encrypted. Both are records of the store, so every replica finds them in the same
- * state as the values:
+ * The data keys for encrypted values, and the settings for what is encrypted. Both are records in the store, so every
+ * replica finds them in the same state as the values:
  *
- *   /kontiki/sealed             there are, or may be, encrypted values (SEALED_KEY)
- *   /kontiki/sealing/settings   which resources are encrypted, and what the leader has still to do
- *   /kontiki/sealing/key/ID     the key for new values; only one
- *   /kontiki/sealing/old/ID     a key that only opens, until no value needs it any more
+ * - /kontiki/sealed: marks that there are, or may be, encrypted values (`SEALED_KEY`)
+ * - /kontiki/sealing/settings: which resources are encrypted, and what the leader still has to do
+ * - /kontiki/sealing/key/ID: the key for new values; there is only one
+ * - /kontiki/sealing/old/ID: a decrypt-only key, kept until no value needs it
  *
- * A record of a key is itself encrypted with the cluster's own key, which is in the data directory of each server and not in the store.
+ * Each key record is itself encrypted with the cluster key, which is in each server's data directory and not in the
+ * store.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -23,37 +24,43 @@ export const SEALING_KEY = '/kontiki/sealing/key/';
 export const OLD_KEYS = '/kontiki/sealing/old/';
 const KEY_BYTES = 32;
 
-/** The cluster's own way to name a resource: `secrets`, `example.com/widgets`. */
+/** A resource name in the form that these settings use: `secrets`, `example.com/widgets`. */
 export type ResourceName = string;
 
 export interface SealingSettings {
-  /** True: encrypted; false: in clear again, after it was encrypted. */
+  /** For each resource: true if it is encrypted, false if it has been switched back to plaintext. */
   resources: Record<ResourceName, boolean>;
-  /** The operator wants nothing encrypted. */
+  /** Whether the operator has turned encryption off. */
   isOff?: boolean;
-  /** Values in clear, or under older keys, may still be in the history, logs and snapshots. */
+  /** Whether values in plaintext, or under older keys, may still be in the history, logs and snapshots. */
   isStale?: boolean;
-  /** The operator does not want to wait until the history has forgotten them. */
+  /** Whether the operator wants those values purged now, without waiting for the history to be compacted. */
   isHurried?: boolean;
-  /** No entry from this index on, and no state after it, has them: each node saves a snapshot and removes what is before it. */
+  /**
+   * The log index from which no entry or state contains such values. Each node saves a snapshot and removes everything
+   * before it.
+   */
   cleanIndex?: number;
 }
 
 export const FIRST_RESOURCES: SealingSettings['resources'] = { secrets: true };
 
 export interface KeyRecord {
-  /** The key, encrypted with the cluster's; hex. */
+  /** The key, encrypted with the cluster key, in hex. */
   secret: string;
   madeMs: number;
 }
 
-/** All objects of a resource are below this. */
+/** Returns the store key prefix of all objects of a resource. */
 export const prefixOf = (resource: ResourceName): Key =>
   `/registry/${resource.includes('/') ? '' : 'core/'}${resource}/`;
 
 const prefixes = new WeakMap<SealingSettings, Key[]>();
 
-/** Where encrypted values can be. Settings are decoded once for each change of them. */
+/**
+ * Returns the key prefixes under which values may be encrypted. The result is computed once per version of the
+ * settings.
+ */
 export function prefixesIn(settings: SealingSettings): readonly Key[] {
   let known = prefixes.get(settings);
   if (known === undefined) prefixes.set(settings, (known = Object.keys(settings.resources).map(prefixOf)));
@@ -78,10 +85,13 @@ export function keysIn(view: StoreView, prefix: Key): { id: string; record: KeyR
 
 export const contextOf = (id: string): string => `kontiki key v1 ${id}`;
 
-/** The cluster's own keys, 32 bytes each, as they are at this state: the first one seals, and all of them open. */
+/** Returns the cluster keys, 32 bytes each, for a given state. The first one encrypts, and all of them decrypt. */
 export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
 
-/** Holds until another of the cluster's own keys seals: a key that was sealed before must not be written after that. */
+/**
+ * Returns a condition that holds until the cluster key is rotated. A data key that was encrypted with the old cluster
+ * key must not be written after that.
+ */
 export function sameClusterKey(view: StoreView): Condition {
   const value = view.get(OWN_KEY);
   return value === undefined
@@ -92,7 +102,10 @@ export function sameClusterKey(view: StoreView): Condition {
 export class Keyring {
   readonly #crypto: Crypto;
   readonly #clusterKeys: ClusterKeys;
-  /** Old keys stay cached: events that wait in a slow watch may need them longer than the store. */
+  /**
+   * A cache of decrypted keys. Old keys stay in it, because events queued in a slow watch may need them longer than the
+   * store does.
+   */
   readonly #known = new BoundedCache<string, SealKey>({ bytesMax: MIB });
   #settings: { value: Value; settings: SealingSettings } | undefined;
 
@@ -101,7 +114,7 @@ export class Keyring {
     this.#clusterKeys = clusterKeys;
   }
 
-  /** Undefined in a cluster that has never encrypted anything. */
+  /** Returns the encryption settings; undefined in a cluster that has never encrypted anything. */
   settings(view: StoreView): SealingSettings | undefined {
     const value = view.get(SETTINGS);
     if (value === undefined) return undefined;
@@ -109,13 +122,13 @@ export class Keyring {
     return this.#settings.settings;
   }
 
-  /** The key for new values. Faults: SEAL_BROKEN when this node has the key of another cluster. */
+  /** Returns the key for new values. Faults: SEAL_BROKEN if this node has the cluster key of another cluster. */
   sealing(view: StoreView): SealKey | undefined {
     const [first] = view.range({ from: SEALING_KEY, to: `${SEALING_KEY}~`, ...FIRST_KEY, uncounted: true }).items;
     return first && this.find(view, first.key.slice(SEALING_KEY.length));
   }
 
-  /** Faults: SEAL_BROKEN. */
+  /** Returns the data key with the given id. Faults: SEAL_BROKEN. */
   find(view: StoreView, id: string): SealKey | undefined {
     const known = this.#known.get(id);
     if (known !== undefined) return known;
@@ -146,7 +159,7 @@ export class Keyring {
     return { id, record: { secret: toHex(sealed), madeMs: Math.round(nowMs) } };
   }
 
-  /** Why this node cannot open the keys; undefined when it can. */
+  /** Returns why this node cannot decrypt the keys; undefined if it can. */
   trouble(view: StoreView): string | undefined {
     try {
       this.sealing(view);

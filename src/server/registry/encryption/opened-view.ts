@@ -1,9 +1,11 @@
 /**
- * The store as the registry reads it: encrypted values are opened, all others are given as they are. A value that cannot be opened
- * is reported by name. It is left out of lists and watches, so that the other objects can still be read.
+ * The store as the registry reads it: encrypted values are decrypted, and all others are returned unchanged. A value
+ * that cannot be decrypted is reported by name, and left out of lists and watches so that the other objects can still
+ * be read.
  *
- * The first reader of a value, usually the node's cache, decrypts it and leaves its outline: length, name and labels. Later readers
- * decrypt it only when they read its bytes. So a list that selects by label pays for what it returns, and holds nothing in clear.
+ * The first reader of a value, usually the node's cache, decrypts it and leaves an outline: its length, name and
+ * labels. Later readers decrypt it only when they read its bytes. So a list that selects by label pays only for what it
+ * returns, and keeps nothing in plaintext.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
@@ -28,13 +30,16 @@ const UNREADABLE: ExpiringProblemKind = {
 /** Decrypted values are cached up to this many bytes, since many readers read the same one. */
 const OPENED_BYTES_MAX = 16 * MIB;
 
-/** `/registry/core/secrets/default/db` is `secrets/default/db`, and others are like `widgets.example.com/default/w`. */
+/**
+ * Returns the display name for a store key: `/registry/core/secrets/default/db` becomes `secrets/default/db`, and other
+ * groups look like `widgets.example.com/default/w`.
+ */
 export function nameOfKey(key: Key): string {
   const [, , group = '', resource = '', ...place] = key.split('/');
   return [group === 'core' ? resource : `${resource}.${group}`, ...place].join('/');
 }
 
-/** An encrypted value that is known to open. */
+/** An encrypted value that is known to be decryptable, and is decrypted when its bytes are read. */
 class OutlinedValue implements Value {
   readonly revisionAt: number;
   readonly revisionLength: number;
@@ -65,7 +70,7 @@ export class Opener {
   readonly #opened = new BoundedCache<Value, Value>({ bytesMax: OPENED_BYTES_MAX });
   /** Values that were reported as unreadable. */
   readonly #reported = new BoundedCache<string, true>({ bytesMax: MIB });
-  /** By stored value, with which each goes. */
+  /** The outline of each stored value. The map is weak, so an entry is freed with its value. */
   readonly #outlined = new WeakMap<Value, OutlinedValue>();
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {
@@ -74,14 +79,14 @@ export class Opener {
     this.#log = of.log;
   }
 
-  /** False: there are no encrypted values in this range, so that nobody has to look for them. */
+  /** Whether a key range may contain encrypted values. If not, readers need not check for them. */
   mayConcern(view: StoreView, { from, to }: { from: Key; to: Key }): boolean {
     const settings = this.#keyring.settings(view);
     if (settings === undefined) return false;
     return prefixesIn(settings).some((prefix) => from < `${prefix}~` && to > prefix);
   }
 
-  /** The value in clear, or the reason why it cannot be read. */
+  /** Returns the plaintext value, or the reason why it cannot be decrypted. */
   open(view: StoreView, key: Key, value: Value): Value | string {
     if (!isSealed(value)) return value;
     const known = this.#outlined.get(value);
@@ -98,7 +103,7 @@ export class Opener {
     }
   }
 
-  /** Faults: SEAL_BROKEN. */
+  /** Decrypts a value, using the cache. Faults: SEAL_BROKEN. */
   #decrypted(by: SealKey, key: Key, value: Value): Value {
     const known = this.#opened.get(value);
     if (known !== undefined) return known;
@@ -134,12 +139,12 @@ export class OpenedView implements StoreView {
     return this.#view.compactedRevision;
   }
 
-  /** @throws ApiError 500 when the value cannot be opened. */
+  /** Returns the decrypted value. @throws ApiError 500 if it cannot be decrypted. */
   get(key: Key): Value | undefined {
     return this.#readable(key, this.#view.get(key));
   }
 
-  /** @throws ApiError 500 when the value cannot be opened. */
+  /** Returns the decrypted value at a revision. @throws ApiError 500 if it cannot be decrypted. */
   getAt(key: Key, revision: number): Value | undefined {
     return this.#readable(key, this.#view.getAt(key, revision));
   }
@@ -163,7 +168,7 @@ export class OpenedView implements StoreView {
       if (typeof opened !== 'string') items.push({ key, value: opened });
     }
     const last = found.items.at(-1);
-    // A page without a readable object would look like the end.
+    // A page without a readable object would look like the end of the list, so the next page is read.
     if (items.length === 0 && found.more && last !== undefined)
       return this.range({ ...options, from: `${last.key}\0` });
     return { ...found, items, count: Math.max(0, found.count - (found.items.length - items.length)) };

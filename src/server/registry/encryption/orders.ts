@@ -1,4 +1,7 @@
-/** What an operator can see and ask of the encryption (`kontiki secrets`). An order is a record of the store; the leader carries it out. */
+/**
+ * The operator's status report and commands for encryption at rest (`kontiki secrets`). A command is written to the
+ * store as a record, and the leader carries it out.
+ */
 import type { Operation, Transaction } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Slices } from '#src/base/slices.ts';
@@ -19,14 +22,14 @@ import { isSealed, keyIdOf } from './sealed-value.ts';
 
 const DEADLINE_MS = 10_000;
 const SCAN_OBJECTS = 256;
-/** Names in a report; there can be as many as there are objects. */
+/** The maximum number of object names in a report; otherwise there could be as many as there are objects. */
 const NAMES_MAX = 100;
 
 export type SealingState =
-  /** Some members run a program that cannot read encrypted values. */
+  /** Some members run a release that cannot read encrypted values. */
   | 'waiting for upgrade'
   | 'rewriting'
-  /** All objects have their form; the history still has older ones. */
+  /** All objects are in the required form, but the history still has older versions. */
   | 'waiting for history'
   | 'done'
   | 'off';
@@ -39,7 +42,7 @@ export interface SealingReport {
   resources: {
     resource: ResourceName;
     isEncrypted: boolean;
-    /** Objects in the form that is wanted, and others. */
+    /** The number of objects in the required form; `other` counts the rest. */
     right: number;
     other: number;
   }[];
@@ -55,7 +58,7 @@ export type SealingOrder =
 
 export interface SealingOrders {
   report(): Promise<SealingReport>;
-  /** Resolves when the order is in the store. Faults: SEALING_REFUSED, those of a write. */
+  /** Submits a command, and resolves when it is in the store. Faults: SEALING_REFUSED, and those of a write. */
   give(order: SealingOrder): Promise<string>;
 }
 
@@ -97,7 +100,7 @@ export function createOrders(of: KeeperOptions & { reader: Reader }): SealingOrd
     const revision = view.get(key)?.modRevision ?? 0;
     await write({
       conditions: [{ type: 'modRevision', key, revision }, unchanged(view)],
-      // With encryption off it may have been the last one: the leader checks again.
+      // With encryption off, this may have been the last encrypted value, so the leader is made to check again.
       operations: [
         { type: 'delete', key },
         ...(settings.isOff === true ? [putRecord(SETTINGS, { ...settings, isHurried: true })] : []),

@@ -1,15 +1,16 @@
 /**
- * The form of an encrypted value in the store: as opaque as any other, with the gap for the revision in clear.
+ * The format of an encrypted value in the store. It is as opaque as any other value, with the gap for the revision in
+ * plaintext.
  *
- *   1 (byte) · id of the key, 8 characters · revision · nonce ‖ AES-256-GCM(u32 length of head ‖ head ‖ tail) ‖ tag
+ * 1 (byte) · id of the key, 8 characters · revision · nonce ‖ AES-256-GCM(u32 length of head ‖ head ‖ tail) ‖ tag
  *
- * The key of the object is part of what is authenticated, so that nobody can exchange the values of two objects.
+ * The object's store key is part of the authenticated data, so that nobody can swap the values of two objects.
  */
 import { assert } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
 
-/** The first byte. Values in clear are JSON and begin with a brace. */
+/** The first byte of an encrypted value. Plaintext values are JSON and start with a brace. */
 const SEALED = 1;
 export const KEY_ID_LENGTH = 8;
 const HEAD_BYTES = 1 + KEY_ID_LENGTH;
@@ -20,7 +21,7 @@ export interface SealKey {
   secret: Uint8Array;
 }
 
-/** The parts of a value around its revision. */
+/** The bytes of a value before and after its revision. */
 export interface Halves {
   head: Uint8Array;
   tail: Uint8Array;
@@ -46,7 +47,7 @@ export function sealHalves(crypto: Pick<Crypto, 'sealNow'>, by: SealKey, key: Ke
   return { head: named, tail: crypto.sealNow(by.secret, plain, valueContextOf(by.id, key)) };
 }
 
-/** Faults: SEAL_BROKEN. */
+/** Decrypts a value into its two halves. Faults: SEAL_BROKEN. */
 export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key, value: Value): Halves {
   const sealed = value.bytes.subarray(value.revisionAt + value.revisionLength);
   const plain = crypto.openNow(by.secret, sealed, valueContextOf(by.id, key));
@@ -54,7 +55,7 @@ export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Ke
   return { head: plain.subarray(LENGTH_BYTES, headEnd), tail: plain.subarray(headEnd) };
 }
 
-/** The value as it would be stored in clear. Faults: SEAL_BROKEN. */
+/** Returns the value as it would be stored in plaintext. Faults: SEAL_BROKEN. */
 export function openValue(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key, value: Value): Value {
   const { head, tail } = openHalves(crypto, by, key, value);
   const { revisionAt, revisionLength, modRevision, createRevision } = value;
@@ -65,7 +66,7 @@ export function openValue(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key
   return { bytes, revisionAt: head.length, revisionLength, modRevision, createRevision };
 }
 
-/** The parts of a value in clear. */
+/** Splits a plaintext value around its revision. */
 export function halvesOf({ bytes, revisionAt, revisionLength }: Value): Halves {
   return { head: bytes.slice(0, revisionAt), tail: bytes.slice(revisionAt + revisionLength) };
 }

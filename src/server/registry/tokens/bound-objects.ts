@@ -4,7 +4,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { objectKey } from '../keys.ts';
 import type { DecodedCache, NamedObject } from '../raw.ts';
 
-/** An object of the core group. It is shared: never change it. */
+/** Looks up an object of the core API group. The result is shared and must not be modified. */
 export function lookUp(
   core: { decoded: DecodedCache },
   view: StoreView,

@@ -6,10 +6,13 @@ export interface ObjectName {
   uid: string;
 }
 
-/** The token is valid only as long as this object exists. */
+/** The object that a token is bound to. The token is valid only as long as that object exists. */
 export interface Binding {
   pod?: ObjectName;
-  /** Beside a Pod: the node that the Pod was on, for the audit log only. Alone: the token is bound to the node. */
+  /**
+   * With `pod`, the node that the Pod was on, recorded only for the audit log. Without `pod`, the node that the token
+   * is bound to.
+   */
   node?: { name: string; uid?: string };
   secret?: ObjectName;
 }
@@ -18,7 +21,7 @@ export interface Claims {
   iss: string;
   sub: string;
   aud: string[];
-  /** Seconds since 1970, like all times here. */
+  /** The expiry time, in seconds since 1970 like all times in these claims. */
   exp: number;
   nbf: number;
   iat: number;
@@ -27,7 +30,8 @@ export interface Claims {
     namespace: string;
     serviceaccount: ObjectName;
     /**
-     * The token lives longer than was asked for. A client that still uses it after this time should have read its file again.
+     * Set when the token's lifetime was extended beyond the requested one. A client that still uses the token after
+     * this time should have reread its token file.
      */
     warnafter?: number;
   };
@@ -62,7 +66,8 @@ export function identityOf({ jti, 'kubernetes.io': { namespace, serviceaccount, 
 }
 
 /**
- * Undefined unless all claims are present and have the right types: another version of this program may have signed the token.
+ * Parses the claims. Returns undefined unless all claims are present and have the right types, because another version
+ * of Kontiki may have signed the token.
  */
 export function claimsIn(value: Record<string, unknown>): Claims | undefined {
   const { iss, sub, aud, exp, nbf, iat, jti, 'kubernetes.io': own } = value as Partial<Claims>;

@@ -1,6 +1,6 @@
 /**
- * The public keys of an OpenID issuer: fetched when first needed, kept while the issuer is away, and fetched again for a key that is
- * not known yet. OpenID Connect Discovery §4, RFC 7517 §5.
+ * Caches the public keys of an OpenID issuer. They are fetched when first needed, retained while the issuer is
+ * unreachable, and fetched again when a token names an unknown key. OpenID Connect Discovery §4, RFC 7517 §5.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -16,24 +16,32 @@ const NO_KEYS: ExpiringProblemKind = {
   expiresMs: 120_000,
 };
 
-/** Anybody can send a token with an invented key id: the issuer is not asked more often than this. */
+/**
+ * The minimum interval between requests to the issuer. Anybody can trigger a fetch by sending a token with an invented
+ * key id.
+ */
 export const FETCH_PAUSE_MS = 10_000;
-/** Keys that are older are fetched again, so that one that the issuer has withdrawn ends here, too. */
+/**
+ * The age at which keys are fetched again, so that a key that the issuer has withdrawn stops being accepted here too.
+ */
 export const KEYS_FRESH_MS = 3_600_000;
 const KEYS_MAX = 100;
 const DOCUMENT_BYTES_MAX = 1024 * 1024;
 const FETCH_TIMEOUT_MS = 5_000;
 
 export interface IssuerKeys {
-  /** The keys that may have signed it. Without an id these are all. */
+  /** Returns the keys that may have signed a token with this key id, or all keys if there is no id. */
   find(keyId: string | undefined): Promise<readonly WebKey[]>;
-  /** The same, for a token that none of them has signed: the issuer may have other keys now, without an id or under the same one. */
+  /**
+   * Like `find`, for a token that none of the returned keys has signed. The issuer may have new keys by now, without an
+   * id or under the same id.
+   */
   findAgain(keyId: string | undefined): Promise<readonly WebKey[]>;
 }
 
 export function createIssuerKeys(options: {
   issuerUrl: string;
-  /** Absent: the authorities of the system are trusted. */
+  /** The CA certificates for the issuer. If absent, the system's CAs are trusted. */
   authorityPem?: string | undefined;
   http: Pick<Http, 'fetch'>;
   clock: Clock;
@@ -69,12 +77,12 @@ export function createIssuerKeys(options: {
     const { keys: found } = await documentAt(at);
     if (!Array.isArray(found)) throw new Error(`${at} has no list of keys`);
     const isKey = (one: unknown): one is WebKey => typeof one === 'object' && one !== null;
-    // A key for encryption signs nothing.
+    // Encryption keys are never used for signing, so they are skipped.
     keys = found.slice(0, KEYS_MAX).filter((one: unknown) => isKey(one) && one['use'] !== 'enc') as WebKey[];
     fetchedMs = clock.monotonicMs();
   }
 
-  /** Never rejects: the keys that are known stay good while the issuer is away. */
+  /** Fetches the keys again. Never rejects, because the cached keys remain valid while the issuer is unreachable. */
   function refresh(): Promise<void> {
     if (fetching !== undefined) return fetching;
     if (clock.monotonicMs() - triedMs < FETCH_PAUSE_MS) return Promise.resolve();

@@ -1,11 +1,14 @@
 /**
- * JSON Web Tokens in compact form (RFC 7515 §7.1), our own signed with ES256 only. This file reads and writes them and does not
- * validate their claims.
+ * Encodes and decodes JSON Web Tokens in compact form (RFC 7515 §7.1). Kontiki's own tokens are always signed with
+ * ES256. This file does not validate claims.
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { utf8 } from '../bytes.ts';
 
-/** Our tokens have about 1,200 characters, and an HTTP header cannot hold more than this. */
+/**
+ * The maximum length of a token. Kontiki's tokens have about 1,200 characters, and an HTTP header cannot hold more than
+ * this limit.
+ */
 export const TOKEN_CHARACTERS_MAX = 16 * 1024;
 const ALGORITHM = 'ES256';
 const PART = /^[\w-]+$/;
@@ -13,7 +16,7 @@ const URL_ALPHABET = { alphabet: 'base64url', omitPadding: true } as const;
 
 export interface Jwt {
   keyId: string | undefined;
-  /** One of those that the reader takes. */
+  /** The signature algorithm, one of those that the caller of `decodeJwt` accepts. */
   algorithm: string;
   claims: Record<string, unknown>;
   /** The part of the text that is signed. */
@@ -34,7 +37,7 @@ function part(value: object): string {
   return utf8(JSON.stringify(value)).toBase64(URL_ALPHABET);
 }
 
-/** Undefined for a text that is no token of this form. Nothing is verified yet. */
+/** Decodes a token without verifying it. Returns undefined if the text is not a compact JWT. */
 export function decodeJwt(token: string, algorithms: readonly string[] = [ALGORITHM]): Jwt | undefined {
   if (token.length > TOKEN_CHARACTERS_MAX) return undefined;
   const parts = token.split('.');
@@ -43,7 +46,7 @@ export function decodeJwt(token: string, algorithms: readonly string[] = [ALGORI
   try {
     const head = recordOf(header);
     const body = recordOf(claims);
-    // The token must not select the way of its verification: `none` and symmetric algorithms are known attacks.
+    // A token must not choose its own verification method: `none` and symmetric algorithms are known attacks.
     const { kid, alg } = head ?? {};
     if (typeof alg !== 'string' || !algorithms.includes(alg) || body === undefined) return undefined;
     return {
@@ -54,7 +57,7 @@ export function decodeJwt(token: string, algorithms: readonly string[] = [ALGORI
       signature: Uint8Array.fromBase64(signature, { alphabet: 'base64url' }),
     };
   } catch {
-    // The text is no base64url or no JSON: a client may send anything.
+    // The text is not valid base64url or JSON. A client may send anything.
     return undefined;
   }
 }

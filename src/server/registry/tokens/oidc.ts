@@ -1,6 +1,7 @@
 /**
- * ID tokens of an OpenID issuer, as kube-apiserver takes them with its --oidc flags: who signed the token, for whom, and the user
- * and groups that its claims name. Source: Kubernetes 1.36 apiserver/plugin/pkg/authenticator/token/oidc.
+ * Authenticates ID tokens of an OpenID issuer, as kube-apiserver does with its --oidc flags: checks the signer and the
+ * audience, and reads the user and groups from the claims. Source: Kubernetes 1.36
+ * apiserver/plugin/pkg/authenticator/token/oidc.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { WebAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts';
@@ -16,7 +17,7 @@ type Claims = Record<string, unknown>;
 /** Tolerance for the clock of an issuer that is ahead. */
 const NOT_BEFORE_LEEWAY_MS = 300_000;
 const GROUPS_MAX = 1000;
-/** Names of the cluster itself: another issuer can give them to nobody. */
+/** The prefix of the cluster's own user and group names, which an external issuer may not assign. */
 const RESERVED = 'system:';
 
 export function createOidcJudge(
@@ -55,7 +56,7 @@ function problemOf({ clientId, requiredClaims }: OidcSettings, claims: Claims, n
   return missing && `the claim "${missing[0]}" is not "${missing[1]}"`;
 }
 
-/** A text says what is wrong with the claims. */
+/** Returns the identity in the claims, or a string that describes what is wrong with them. */
 function identityIn(settings: OidcSettings, claims: Claims): Identity | string {
   const { issuerUrl, usernameClaim, usernamePrefix, groupsClaim, groupsPrefix } = settings;
   const name = claims[usernameClaim];

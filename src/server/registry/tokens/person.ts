@@ -1,6 +1,6 @@
 /**
- * Tokens of dashboard users. A page in a browser has no certificate of its own, so a node signs the identity from a certificate:
- * the name and the groups. A login only opens a session, a session is accepted by the API.
+ * Tokens of dashboard users. A browser page has no client certificate, so a node signs a token with the user name and
+ * groups from a certificate. A login token only opens a session. A session token is accepted by the API.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -10,7 +10,10 @@ import type { TokenKeys } from './tokens.ts';
 
 export type PersonUse = 'login' | 'session';
 
-/** Not the issuer of ServiceAccounts: who trusts that one outside of the cluster must not take these tokens for its own. */
+/**
+ * The issuer of dashboard tokens. It differs from the ServiceAccount issuer, so that external systems that trust that
+ * issuer do not accept these tokens.
+ */
 const PERSON_ISSUER = 'https://kontiki/people';
 
 interface PersonClaims {
@@ -18,14 +21,14 @@ interface PersonClaims {
   aud: PersonUse;
   sub: string;
   groups: string[];
-  /** Seconds since 1970. */
+  /** The expiry time, in seconds since 1970. */
   exp: number;
   jti: string;
-  /** Seconds since 1970, with a fraction. */
+  /** The time of issue, in fractional seconds since 1970. */
   iat?: number;
-  /** Of a login: what it opens ends then at the latest. Seconds since 1970. */
+  /** For a login token, the latest expiry time of the session that it opens, in seconds since 1970. */
   until?: number;
-  /** The fingerprint of the client certificate with which it began. */
+  /** The fingerprint of the client certificate that the login started from. */
   via?: string;
 }
 
@@ -72,7 +75,10 @@ export async function issuePersonToken(
   return { token, expiresMs: exp * 1000 };
 }
 
-/** 'other' for what is no token of a person; undefined for one that is invalid, over, or for another use. */
+/**
+ * Verifies a dashboard token. Returns 'other' for any other kind of token, and undefined for one that is invalid,
+ * expired or meant for another use.
+ */
 export async function readPersonToken(
   { keys, clock }: { keys: TokenKeys; clock: Clock },
   { token, use }: { token: string; use: PersonUse },
@@ -85,17 +91,26 @@ export async function readPersonToken(
 
 export const isPersonToken = ({ claims }: Jwt): boolean => claims['iss'] === PERSON_ISSUER;
 
-/** Undefined for a token that is invalid or for another use. The caller checks whether it is over. */
+/**
+ * Verifies the signature of a dashboard token. Returns undefined if the token is invalid or meant for another use. The
+ * caller checks the expiry.
+ */
 export async function verifiedPerson(keys: TokenKeys, jwt: Jwt, use: PersonUse): Promise<Person | undefined> {
   const person = personIn(jwt, use);
   return person !== undefined && (await keys.verify(jwt.signed, jwt.signature)) ? person : undefined;
 }
 
-/** How the text of each token of a person begins, behind its first dot. Most requests have another one, and are not decoded. */
+/**
+ * The start of every dashboard token's payload, after the first dot. Most requests carry other tokens, which this
+ * prefix rules out without decoding.
+ */
 const BEGINNING = new TextEncoder().encode(`{"iss":"${PERSON_ISSUER}"`);
 const ENCODED = BEGINNING.subarray(0, BEGINNING.length - (BEGINNING.length % 3)).toBase64({ alphabet: 'base64url' });
 
-/** The person who says to have this session, for a request that was or will be authenticated; undefined: another kind of token. */
+/**
+ * Reads the user from a session token without verifying it, for a request that is authenticated separately. Returns
+ * undefined for any other kind of token.
+ */
 export function sessionIn(token: string): Person | undefined {
   if (!token.startsWith(ENCODED, token.indexOf('.') + 1)) return undefined;
   const jwt = decodeJwt(token);

@@ -1,6 +1,7 @@
 /**
- * Logins that were used and sessions that were ended, for all nodes: a token is checked with a key that every node has, so only the
- * store can end one before its time. A record has the id and the end of a token, and neither helps anybody to sign in.
+ * Records used login tokens and ended sessions for the whole cluster. Every node has the key that verifies tokens, so
+ * only a record in the store can revoke a token before it expires. A record holds the id and the expiry time of a
+ * token, and neither helps anybody to sign in.
  */
 import type { Operation, Proposer } from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
@@ -8,15 +9,21 @@ import { utf8 } from '../bytes.ts';
 import type { Person } from './person.ts';
 
 const SPENT = '/kontiki/spent-tokens/';
-/** When a user ended all sessions. There is one record for each user who ever did. */
+/**
+ * The key prefix for the time at which a user signed out of all sessions. There is one record for each user who ever
+ * did so.
+ */
 const SIGNED_OUT = '/kontiki/signed-out/';
-/** Records beyond this are forgotten, the first to end first, so that nobody fills the store by signing in and out. */
+/**
+ * The maximum number of revocation records. The earliest to expire are dropped first, so that nobody can fill the store
+ * by signing in and out.
+ */
 export const SPENT_MAX = 10_000;
-/** Records that are over, and are removed with one new record. */
+/** The maximum number of expired records that are removed when a new record is written. */
 const REMOVED_MAX = 100;
-/** A user is waiting for it in a browser. */
+/** The deadline for writing a revocation. It is short because a user is waiting in a browser. */
 const DEADLINE_MS = 5_000;
-/** Enough for the seconds of a time, so that keys are in the order of the ends. */
+/** The width to which expiry times in seconds are padded, so that keys sort by expiry time. */
 const DIGITS = 12;
 
 export interface Place {
@@ -28,7 +35,7 @@ export interface Place {
 const timeKey = (ms: number): string => `${SPENT}${String(Math.floor(ms / 1000)).padStart(DIGITS, '0')}`;
 const keyOf = ({ id, expiresMs }: Pick<Person, 'id' | 'expiresMs'>): string => `${timeKey(expiresMs)}/${id}`;
 
-/** Whether the token was ended before its time, by itself or with all others of its user. */
+/** Whether the token was revoked before its expiry, individually or together with all tokens of its user. */
 export function isSpent(view: StoreView, person: Person): boolean {
   if (view.get(keyOf(person)) !== undefined) return true;
   const record = view.get(SIGNED_OUT + person.identity.user);
@@ -37,14 +44,14 @@ export function isSpent(view: StoreView, person: Person): boolean {
   return person.issuedMs <= atMs;
 }
 
-/** Ends all tokens of a user that were issued until now. Faults: those of `Proposer.propose`. */
+/** Revokes all tokens that have been issued to a user so far. Throws the faults of `Proposer.propose`. */
 export async function spendAll({ proposer, nowMs }: Place, user: string): Promise<void> {
   const head = utf8(`{"atMs":${nowMs},"revision":`);
   const put: Operation = { type: 'put', key: SIGNED_OUT + user, head, tail: utf8('}') };
   await proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: DEADLINE_MS });
 }
 
-/** Returns false if the token was ended before, on any node. Faults: those of `Proposer.propose`. */
+/** Revokes a token. Returns false if it was already revoked on any node. Throws the faults of `Proposer.propose`. */
 export async function spend({ proposer, view, nowMs }: Place, person: Person): Promise<boolean> {
   if (isSpent(view, person)) return false;
   const key = keyOf(person);

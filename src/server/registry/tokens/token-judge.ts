@@ -1,6 +1,6 @@
 /**
- * Decides whether a token is valid. First it checks the signature and the times, and remembers the result. Then it looks up the
- * bound objects in the local state each time, so that the deletion of one ends the token at once.
+ * Decides whether a token is valid. The signature and the times are checked first, and the result is cached. The bound
+ * objects are looked up in the local state on every request, so that deleting one invalidates the token at once.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -12,7 +12,7 @@ import { isPersonToken, type Person, verifiedPerson } from './person.ts';
 import { isSpent } from './spent-tokens.ts';
 import { acceptedKeys, API_AUDIENCES, ISSUER, type Judgement, type TokenJudge, type TokenKeys } from './tokens.ts';
 
-/** Verified tokens that are remembered. */
+/** The maximum number of verified tokens in the cache. */
 export const VERIFIED_TOKENS_MAX = 8192;
 const TOKEN_IDLE_MS = 10 * 60_000;
 /** Tolerance for clocks of other nodes, and time for an object that is being deleted to finish its work. */
@@ -21,7 +21,7 @@ const LEEWAY_MS = 60_000;
 const INVALID = 'invalid bearer token';
 const refused = (why: string): Judgement => ({ ok: false, why: `[${INVALID}, ${why}]` });
 
-/** The owner of a token whose signature was right. */
+/** The owner of a token whose signature is valid. */
 type Verified = { person: Person } | { claims: Claims };
 
 export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudge {
@@ -31,11 +31,14 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
     entriesMax: VERIFIED_TOKENS_MAX,
     idle: { clock: core.clock, ms: TOKEN_IDLE_MS },
   });
-  /** A key that is not accepted any more takes its tokens along, also verified ones. */
+  /** When a key is no longer accepted, its tokens become invalid, including those already in the cache. */
   const isAccepted = (keyId: string | undefined): boolean =>
     keyId === undefined || acceptedKeys(keys).some((one) => one.keyId === keyId);
 
-  /** Undefined: the token is from another issuer, incomplete, or has a wrong signature. */
+  /**
+   * Verifies the signature. Returns undefined if the token is from another issuer, is incomplete or has an invalid
+   * signature.
+   */
   async function verify(jwt: Jwt): Promise<Verified | undefined> {
     if (isPersonToken(jwt)) {
       const person = await verifiedPerson(keys, jwt, 'session');
@@ -46,7 +49,7 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
     return (await keys.verify(jwt.signed, jwt.signature)) ? { claims } : undefined;
   }
 
-  /** Each request has a token, and most have one that was seen before: those are not decoded again. */
+  /** Returns the owner of a token. Most requests carry a token that was seen before, which is not decoded again. */
   async function ownerOf(token: string): Promise<Verified | undefined> {
     const known = verified.get(token);
     if (known !== undefined) return isAccepted(known.keyId) ? known.owner : undefined;
@@ -81,7 +84,8 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
       const text = (list: readonly string[]): string => `[${list.map((one) => JSON.stringify(one)).join(' ')}]`;
       return refused(`token audiences ${text(claims.aud)} is invalid for the target audiences ${text(wanted)}`);
     }
-    // An object that the local state does not know may be newer than it: a quorum confirms the refusal.
+    // An object that is missing from the local state may be newer than that state, so a quorum read confirms the
+    // rejection.
     const problem =
       problemOfObjects(core, core.reader.local(), claims, nowMs) &&
       problemOfObjects(core, await viewOf(core, { type: 'linearizable' }), claims, nowMs);
@@ -90,7 +94,7 @@ export function createTokenJudge(core: RegistryCore, keys: TokenKeys): TokenJudg
   };
 }
 
-/** A dashboard user, whose token is valid for the API only. */
+/** Authenticates a dashboard user, whose token is valid only for the API audience. */
 function authenticatePerson(person: Person, asked: readonly string[], keys: TokenKeys): Judgement {
   if (person.via !== undefined && keys.isWithdrawn?.(person.via) === true)
     return refused('the kubeconfig with which the session began was withdrawn');
@@ -107,7 +111,10 @@ function problemOfDates({ exp, nbf }: Claims, nowMs: number): string | undefined
   return undefined;
 }
 
-/** The uids of the account and the bound object. */
+/**
+ * Checks that the ServiceAccount and the bound object still exist with the uids in the token. Returns the reason if
+ * they do not.
+ */
 function problemOfObjects(core: RegistryCore, view: StoreView, claims: Claims, nowMs: number): string | undefined {
   const { namespace, serviceaccount, pod, node, secret } = claims['kubernetes.io'];
   const is = (resource: string, { name, uid }: { name: string; uid?: string }): boolean => {
@@ -120,7 +127,7 @@ function problemOfObjects(core: RegistryCore, view: StoreView, claims: Claims, n
   if (pod !== undefined && !is('pods', pod)) return 'service account token has been invalidated: its pod is gone';
   if (secret !== undefined && !is('secrets', secret))
     return 'service account token has been invalidated: its secret is gone';
-  // Beside a Pod the claim only records the node.
+  // In a token that is bound to a Pod, the node claim is only informational.
   if (pod === undefined && node !== undefined && !is('nodes', node))
     return 'service account token has been invalidated: its node is gone';
   return undefined;
@@ -131,8 +138,8 @@ export const INVALID_TOKEN = INVALID;
 export const refusedToken = (why: string): Judgement => ({ ok: false, why: `[${INVALID_TOKEN}, ${why}]` });
 
 /**
- * Chains token authenticators: the one for the cluster's own tokens, and those for external users.
- * Asks them in order. A token that one of them recognizes and rejects is not shown to the others.
+ * Chains token authenticators: the one for the cluster's own tokens, and those for external users. They are tried in
+ * order. A token that one of them recognizes and rejects is not passed to the others.
  */
 export function firstJudgement(judges: readonly TokenJudge[]): TokenJudge {
   return async (token, audiences) => {

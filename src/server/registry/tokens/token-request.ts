@@ -1,4 +1,7 @@
-/** POST serviceaccounts/NAME/token: a token for a ServiceAccount, bound to a Pod, Node or Secret when asked so. */
+/**
+ * Handles POST serviceaccounts/NAME/token: issues a token for a ServiceAccount, optionally bound to a Pod, Node or
+ * Secret.
+ */
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { TokenRequest } from '#src/api/token-request.ts';
@@ -21,7 +24,10 @@ const TYPE = { group: 'authentication.k8s.io', version: 'v1', kind: 'TokenReques
 const EXPIRATION_SECONDS_DEFAULT = 3600;
 const EXPIRATION_SECONDS_MIN = 600;
 const EXPIRATION_SECONDS_MAX = 2 ** 32;
-/** Old clients read the file of the token once: such a token lives on for a year, with a warning. */
+/**
+ * The lifetime of an extended Pod token. Old clients read the token file only once, so the token stays valid for a
+ * year, with a warning.
+ */
 const EXTENDED_SECONDS = 365 * 24 * 3600;
 
 const ISSUED = 'authentication.kubernetes.io/issued-credential-id';
@@ -37,7 +43,7 @@ interface Found {
   binding: Binding;
 }
 
-/** The request with the token in `status`. @throws ApiError 400, 403, 404, 409, 422. */
+/** Issues a token and returns the TokenRequest with the token in `status`. @throws ApiError 400, 403, 404, 409, 422. */
 export async function requestToken(
   core: RegistryCore,
   asked: AskedToken,
@@ -69,7 +75,7 @@ export async function requestToken(
   return { ...wanted, metadata, status: { token, expirationTimestamp }, warnings };
 }
 
-/** A copy with defaults, which admission may change. @throws ApiError 422. */
+/** Returns a copy of the request with defaults filled in, which admission may modify. @throws ApiError 422. */
 function prepared({ namespace, name, request }: AskedToken): TokenRequest {
   const { metadata, spec } = structuredClone(request);
   const causes = [
@@ -105,7 +111,7 @@ function mustMatch(
   return [{ reason: 'FieldValueInvalid', field, message: `Invalid value: ${JSON.stringify(sent)}: ${why}` }];
 }
 
-/** @throws ApiError 422. */
+/** Validates the requested lifetime. @throws ApiError 422. */
 function validate({ spec }: TokenRequest): void {
   const seconds = spec?.expirationSeconds ?? 0;
   const why =
@@ -119,7 +125,7 @@ function validate({ spec }: TokenRequest): void {
   throw invalid(TYPE, '', [{ reason: 'FieldValueInvalid', field: 'spec.expirationSeconds', message }]);
 }
 
-/** @throws ApiError 404. */
+/** Returns a stored object that must exist. @throws ApiError 404. */
 function objectIn(
   core: RegistryCore,
   view: StoreView,
@@ -132,7 +138,7 @@ function objectIn(
   return found;
 }
 
-/** @throws ApiError 400, 404, 409. */
+/** Resolves the object that the token is bound to. @throws ApiError 400, 404, 409. */
 function bindingOf(
   core: RegistryCore,
   view: StoreView,
@@ -164,7 +170,7 @@ function bindingOf(
   return { pod: known, node: { name: nodeName, ...(node === undefined ? {} : { uid: node }) } };
 }
 
-/** The text of a GroupVersionKind in Go. */
+/** Formats a GroupVersionKind as Go prints it. */
 function typeText(apiVersion: string, kind: string): string {
   const [group = '', version] = apiVersion.split('/');
   return version === undefined ? `/${group}, Kind=${kind}` : `${group}/${version}, Kind=${kind}`;

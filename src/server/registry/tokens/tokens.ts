@@ -1,20 +1,20 @@
 /**
- * Tokens of ServiceAccounts: token-request.ts creates them, and token-judge.ts accepts them as long as the objects that they
- * are bound to exist.
- * Owns: the claims and their rules. `TokenKeys` has the key, whose private half stays on the server nodes.
+ * ServiceAccount tokens: token-request.ts creates them, and token-judge.ts accepts them as long as their bound objects
+ * exist.
+ * Owns: the claims and their rules. `TokenKeys` holds the signing key, whose private half stays on the server nodes.
  * Imports: std, ports, api, the registry's core and keys. Never: HTTP, certificates.
  */
 import type { Identity } from '#src/client/client.ts';
 
 /** Signs and verifies tokens with the trust root of ServiceAccounts. */
 export interface TokenKeys {
-  /** `kid`, and the coordinates of the public key. */
+  /** The key id (`kid`) and the coordinates of the public key. */
   readonly publicKey: PublicKey;
-  /** All keys whose tokens are accepted, first the one that signs; absent: only that one. */
+  /** All keys whose tokens are accepted, with the signing key first. If absent, only the signing key is accepted. */
   readonly publicKeys?: readonly PublicKey[];
   sign(bytes: Uint8Array): Promise<Uint8Array>;
   verify(bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
-  /** Whether the client certificate with this fingerprint was withdrawn; absent: none ever is. */
+  /** Whether the client certificate with this fingerprint was revoked. If absent, no certificate counts as revoked. */
   isWithdrawn?(fingerprint: string): boolean;
 }
 
@@ -28,23 +28,31 @@ export const acceptedKeys = ({ publicKey, publicKeys = [publicKey] }: TokenKeys)
 
 export type Judgement = { ok: true; identity: Identity; audiences: string[] } | { ok: false; why: string };
 
-/** The token must have one of these `audiences`; absent: the one of the API server. */
+/**
+ * Authenticates a token, which must have one of `audiences`. If none is given, the API server's audience is required.
+ */
 export type TokenJudge = (token: string, audiences: readonly string[]) => Promise<Judgement>;
 
-/** The issuer of kubeadm's clusters, and the only audience of the API server, as in Kubernetes without further settings. */
+/**
+ * The token issuer, the same as in kubeadm clusters. It is also the API server's only audience, as in default
+ * Kubernetes.
+ */
 export const ISSUER = 'https://kubernetes.default.svc.cluster.local';
 export const API_AUDIENCES: readonly string[] = [ISSUER];
 
-/** Admission asks for this duration for the tokens of Pods, which are recognized by it. */
+/** The lifetime that admission requests for Pod tokens. Such tokens are recognized by this exact value. */
 export const POD_TOKEN_SECONDS = 3607;
 
-/** /openid/v1/jwks (RFC 7517). */
+/** Returns the key set served at /openid/v1/jwks (RFC 7517). */
 export function jsonWebKeys(keys: TokenKeys): object {
   const own = { crv: 'P-256', alg: 'ES256' };
   return { keys: acceptedKeys(keys).map(({ keyId, x, y }) => ({ use: 'sig', kty: 'EC', kid: keyId, ...own, x, y })) };
 }
 
-/** /.well-known/openid-configuration (OpenID Connect Discovery §4.2), as far as Kubernetes fills it. */
+/**
+ * Returns the document served at /.well-known/openid-configuration (OpenID Connect Discovery §4.2), with the fields
+ * that Kubernetes fills in.
+ */
 export function openIdConfiguration(serverAddress: string): object {
   return {
     issuer: ISSUER,
