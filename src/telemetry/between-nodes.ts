@@ -1,6 +1,6 @@
 /**
- * Asks the telemetry of other nodes, over the bulk links, so that a long answer delays no heartbeat. An answer is bytes, or a value that
- * JSON can hold.
+ * Sends telemetry requests to other nodes. They use the bulk links, so that a long response does not delay heartbeats.
+ * A response is either bytes or a JSON value.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -8,13 +8,13 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { isCount, isOneOf, isText, misfit } from '#src/base/shape.ts';
 
 const METHOD = 'telemetry.ask';
-/** Agents ask servers, which answer only this. */
+/** The method for requests from agents to servers. It is the only telemetry method that servers serve to agents. */
 const OF_AGENTS = 'telemetry.cluster';
-/** The largest answer. */
+/** The maximum size of a response. */
 export const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
-/** The longest time that another node may give to a question. */
+/** The longest timeout that another node may set on a request. */
 const TIMEOUT_MS_MAX = 10 * 60_000;
-/** The kind of an answer, which is its first byte. */
+/** The kinds of responses, encoded in the first byte. */
 const KINDS = { bytes: 1, json: 2, fault: 3 } as const;
 
 const ASKED = { question: isText(100), timeoutMs: isCount };
@@ -22,10 +22,10 @@ const FAULT = { code: isText(100), message: isText(10_000), retry: isOneOf('neve
 
 export type Ask = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
 
-/** Answers the questions of other nodes. */
+/** Serves the telemetry requests of other nodes. */
 export const serveOthers = (peers: Peers, ask: Ask): void => serve(peers, METHOD, (_from, ...asked) => ask(...asked));
 
-/** Answers the questions that agents have about the cluster; `from` is the name on the agent's links. */
+/** Serves agents' requests about the cluster. `from` is the node name of the agent's link. */
 export const serveAgents = (peers: Peers, answer: (from: string, question: string) => Promise<unknown>): void =>
   serve(peers, OF_AGENTS, answer);
 
@@ -46,20 +46,28 @@ function serve(peers: Peers, method: string, ask: (from: string, ...asked: Param
   });
 }
 
-/** The code of the fault with which a node without telemetry answers. */
+/** The fault code that a node without telemetry responds with. */
 export const KEEPS_NONE = 'TELEMETRY_NONE';
 
-/** Answers the questions of other nodes on a node without telemetry, so that they know that nothing is missing. */
+/**
+ * Rejects telemetry requests on a node without telemetry, so that the requesting node knows that no data is missing.
+ */
 export function refuseOthers(peers: Peers): void {
   for (const method of [METHOD, OF_AGENTS])
     peers.onStream(method, () => Promise.reject(new Fault(KEEPS_NONE, 'this node keeps no telemetry', 'never')));
 }
 
-/** Asks another node. Faults: those of the other node's telemetry; WIRE_UNREACHABLE, WIRE_REFUSED, WIRE_LOST; TELEMETRY_TIMEOUT. */
+/**
+ * Sends a telemetry request to another node. Faults: those of the other node's telemetry; WIRE_UNREACHABLE,
+ * WIRE_REFUSED, WIRE_LOST; TELEMETRY_TIMEOUT.
+ */
 export const askOther = (ground: Asking, node: string, asked: Asked): Promise<unknown> =>
   askBy(METHOD, ground, node, asked);
 
-/** Asks a server about the cluster, as an agent. Faults: those of askOther, and of the server's answer. */
+/**
+ * Sends an agent's request about the cluster to a server. Faults: those of `askOther`, and any that the server responds
+ * with.
+ */
 export const askServer = (ground: Asking, server: string, asked: Asked): Promise<unknown> =>
   askBy(OF_AGENTS, ground, server, asked);
 
@@ -87,7 +95,7 @@ async function askBy(method: string, { peers, clock }: Asking, node: string, ask
   } catch (error) {
     if (isFault(error, 'WIRE_REFUSED') && error.message.includes(`no such stream method '${method}'`))
       throw new Fault(KEEPS_NONE, 'it runs an older release, and keeps no telemetry', 'never', error);
-    // Users know nodes, and no links.
+    // The message is reworded because users think in terms of nodes, not links.
     if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)
       throw new Fault(error.code, `it cannot be reached (${messageOf(error.cause ?? error)})`, error.retry, error);
     if (!isLate) throw error;

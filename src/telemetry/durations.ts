@@ -1,9 +1,9 @@
-/** Durations as Prometheus writes them: `1h30m`, units in falling order, no fractions. */
+/** Durations in Prometheus' notation, such as `1h30m`: units in descending order, without fractions. */
 
 const UNITS = { y: 365 * 86_400_000, w: 7 * 86_400_000, d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 const FORM = /^(?:(\d+)y)?(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?$/;
 
-/** Reads a duration; the result is undefined when the text is no duration. */
+/** Parses a duration into milliseconds. Returns undefined if the text is not a duration. */
 export function durationMsOf(text: string): number | undefined {
   if (text === '0') return 0;
   const found = text === '' ? null : FORM.exec(text);

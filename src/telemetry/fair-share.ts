@@ -1,6 +1,9 @@
-/** Divides limited space between its users, so that the largest lose first (max-min fairness). */
+/** Divides limited space between consumers, so that the largest are cut first (max-min fairness). */
 
-/** The most that one user may keep if all together may keep `budget`. Infinity when everything fits. */
+/**
+ * Returns the largest size that one consumer may keep if the total must not exceed `budget`, or Infinity if everything
+ * fits.
+ */
 export function fairShare(sizes: Iterable<number>, budget: number): number {
   const ascending = [...sizes].toSorted((a, b) => a - b);
   let left = budget;

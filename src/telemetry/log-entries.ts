@@ -1,4 +1,7 @@
-/** Joins the logs that nodes found into one history: lines, and between them the restarts and Events of that time. Pure. */
+/**
+ * Merges the logs that the nodes found into one timeline of lines, interleaved with the restarts and Events of that
+ * period. Pure.
+ */
 import type { Event } from '#src/api/objects/event.ts';
 import type { FoundSpan } from '#src/telemetry/traces/span.ts';
 import type { LogAnswer, LogFilter, LoggedRun } from './log-questions.ts';
@@ -34,7 +37,7 @@ export interface EventEntry extends Entry {
   text: string;
 }
 
-/** A step of a request, between the lines that carry the id of its trace. */
+/** A span of a trace, shown between the log lines that carry the trace id. */
 export interface SpanEntry extends Entry {
   kind: 'span';
   service: string;
@@ -43,7 +46,7 @@ export interface SpanEntry extends Entry {
   isError: boolean;
   spanId: string;
   parentId: string;
-  /** The number of spans above this one. */
+  /** The number of ancestors of this span. */
   depth: number;
   attributes: Record<string, unknown>;
 }
@@ -60,7 +63,7 @@ export function withSpans(entries: readonly LogEntry[], spans: readonly FoundSpa
   const parents = new Map(spans.map(({ spanId, parentId }) => [spanId, parentId]));
   const depthOf = (id: string): number => {
     let depth = 0;
-    // A trace that leads back to itself has no root.
+    // The depth is bounded because a trace with a cycle has no root.
     for (let at = parents.get(id); at !== undefined && parents.has(at) && depth < parents.size; at = parents.get(at))
       depth += 1;
     return depth;
@@ -99,7 +102,10 @@ export function lineEntries({ node, answer }: NodeAnswer): (LineEntry & { atUs: 
   });
 }
 
-/** Joins the newest `linesMax` lines with the restarts and Events of their Pods from the first of these lines on. */
+/**
+ * Merges the newest `linesMax` lines with the restarts and Events of their Pods, starting at the time of the first of
+ * these lines.
+ */
 export function mergeLogs(
   answers: readonly NodeAnswer[],
   events: readonly Event[],
@@ -136,7 +142,7 @@ export function restartEntry(run: LoggedRun & { node: string }, atUs: number): R
   return { kind: 'restart', atUs, time: timeOf(atUs), node, namespace, pod, container, restarts: attempt, text };
 }
 
-/** Makes an entry of an Event; the result is undefined when the Event is not about a Pod. */
+/** Converts an Event into a log entry. Returns undefined if the Event is not about a Pod. */
 export function eventEntry(event: Event): (EventEntry & { atUs: number }) | undefined {
   const { involvedObject: about, type = 'Normal', reason = '', message = '' } = event;
   if (about.kind !== 'Pod' || about.name === undefined) return undefined;

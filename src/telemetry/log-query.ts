@@ -1,4 +1,7 @@
-/** Reads the parameters of `GET /telemetry/v1/logs`. The error for a wrong one names it, its value and a right one. */
+/**
+ * Parses the parameters of `GET /telemetry/v1/logs`. The error for an invalid parameter gives its name, its value and a
+ * valid example.
+ */
 import { ApiError } from '#src/api/api-error.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -9,7 +12,7 @@ export const LINES_DEFAULT = 1000;
 export const LINES_MAX = 100_000;
 
 export interface LogQuery extends Omit<LogFilter, 'namespaces'> {
-  /** The namespace to search; without it, all that the user may see. */
+  /** The namespace to search. If absent, all namespaces that the user may see are searched. */
   namespace?: string;
   node?: string;
   linesMax: number;

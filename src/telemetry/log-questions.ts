@@ -1,38 +1,41 @@
-/** The questions about logs that nodes ask the telemetry processes, and the answers. They are plain JSON, since they go to other nodes. */
+/**
+ * The log requests that nodes send to the telemetry processes, and their responses. They are plain JSON, because they
+ * travel between nodes.
+ */
 import { parseLabelSelector } from '#src/api/selectors.ts';
 
 export interface LogFilter {
-  /** The namespaces to search; without it, all. */
+  /** The namespaces to search. If absent, all are searched. */
   namespaces?: string[];
   pod?: string;
   container?: string;
-  /** A selector as kubectl takes it: app=web,tier in (a,b). */
+  /** A label selector in kubectl's syntax, such as `app=web,tier in (a,b)`. */
   labelSelector?: string;
-  /** The times of the search, in microseconds since 1970. */
+  /** The time range of the search, in microseconds since 1970. */
   sinceUs: number;
   untilUs: number;
-  /** Only lines with this text are found; case does not matter. */
+  /** Text that matching lines must contain, compared case-insensitively. */
   search?: string;
-  /** Only lines that match this regular expression of JavaScript are found. */
+  /** A JavaScript regular expression that lines must match. */
   regexp?: string;
 }
 
-/** The question `logs.search`. */
+/** The body of a `logs.search` request. */
 export interface SearchQuestion extends LogFilter {
-  /** The most lines of the answer; the newest are kept. */
+  /** The maximum number of lines in the response. The newest lines are kept. */
   linesMax: number;
 }
 
-/** The question `logs.follow`. */
+/** The body of a `logs.follow` request. */
 export interface FollowQuestion extends LogFilter {
   /**
-   * The cursor from each node's last answer, by node. Runs that are missing in a cursor are read from their first line. A node without a
-   * cursor begins with the lines that come next.
+   * The cursor from each node's last response, keyed by node. A container run that is missing from a cursor is read
+   * from its first line. A node without a cursor starts with the lines that arrive next.
    */
   cursors: Record<string, Cursor>;
 }
 
-/** The number of the next line, by the id of the run on its node. */
+/** The number of the next line to read, keyed by the node-local id of the container run. */
 export type Cursor = Record<string, number>;
 
 export interface LoggedRun {
@@ -41,7 +44,7 @@ export interface LoggedRun {
   podUid: string;
   container: string;
   attempt: number;
-  /** The start of a run that followed another one, and how the other had ended. */
+  /** For a restarted container, the start time of this run. `why` describes how the previous run ended. */
   begunUs?: number;
   why?: string;
 }
@@ -50,12 +53,12 @@ export interface LogAnswer {
   runs: LoggedRun[];
   /** The lines in the order of time. `run` is an index into `runs`. */
   lines: { run: number; atUs: number; isError?: true; text: string }[];
-  /** True when there are more lines than were asked for. */
+  /** True if there are more lines than were requested. */
   isCut: boolean;
   cursor: Cursor;
 }
 
-/** Returns a test for the runs that the filter lets through. Faults: ApiError for an invalid selector. */
+/** Returns a predicate for the container runs that match the filter. Faults: ApiError for an invalid selector. */
 export function runFilter({
   namespaces,
   pod,

@@ -1,4 +1,4 @@
-/** MD5, by which Prometheus divides targets into shards. It protects nothing. Source: RFC 1321. */
+/** MD5, which Prometheus uses to assign targets to shards. It is not used for security. Source: RFC 1321. */
 
 const SHIFTS = [
   [7, 12, 17, 22],
@@ -36,7 +36,7 @@ function addBlock(sums: Uint32Array, block: DataView): void {
   for (const [i, one] of [a, b, c, d].entries()) sums[i] = (sums[i] ?? 0) + one;
 }
 
-/** The function of a round, and the word of the block that its step takes. */
+/** Returns the result of the round's function, and the index of the block word that this step uses. */
 function mix(round: number, step: number, [b, c, d]: readonly [number, number, number]): [number, number] {
   if (round === 0) return [(b & c) | (~b & d), step];
   if (round === 1) return [(d & b) | (~d & c), 5 * step + 1];

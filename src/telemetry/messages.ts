@@ -8,7 +8,7 @@ export type ToTelemetry =
   /** `begin` is the first message. */
   | {
       type: 'begin';
-      /** Absent: a server. */ role?: 'agent';
+      /** The node's role. If absent, the node is a server. */ role?: 'agent';
       nodeName: string;
       version: string;
       settings: TelemetrySettings;

@@ -1,7 +1,7 @@
 /**
- * custom.metrics.k8s.io and external.metrics.k8s.io from the metrics history of all nodes, so that autoscalers need no adapter.
- * A series belongs to the object that its label names: `service="web"` to the Service web. A Service without series of its own
- * has those of its Pods.
+ * Serves custom.metrics.k8s.io and external.metrics.k8s.io from the metrics history of all nodes, so that autoscalers
+ * need no adapter. A series belongs to the object that its label names: `service="web"` belongs to the Service web. A
+ * Service without series of its own uses those of its Pods.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kind.ts';
@@ -19,7 +19,7 @@ import type { Telemetry } from './telemetry.ts';
 export const CUSTOM_METRICS = 'custom.metrics.k8s.io';
 export const EXTERNAL_METRICS = 'external.metrics.k8s.io';
 
-/** The parts of a path, as the API server reads them. */
+/** The parts of a metrics request path, as the API server parses them. */
 export interface MetricPlace {
   group: string;
   version: string;
@@ -30,7 +30,7 @@ export interface MetricPlace {
 }
 
 export interface MetricApis {
-  /** The list of values. @throws ApiError 400, 404, 503. */
+  /** Returns the list of metric values. @throws ApiError 400, 404, 503. */
   read(place: MetricPlace, query: URLSearchParams): Promise<object>;
 }
 
@@ -45,18 +45,21 @@ interface Sample {
   value: [number, string];
 }
 
-/** A little more than a node waits for the others: then it answers without them. */
+/** The request timeout. It is slightly longer than a node waits for the other nodes before it responds without them. */
 const ANSWER_MS_MAX = 35_000;
-/** Series of one external metric. */
+/** The maximum number of series of one external metric. */
 const SERIES_MAX = 10_000;
-/** The largest suffix of quantities. */
+/** The largest reported value, which matches the largest suffix of Kubernetes quantities. */
 const QUANTITY_MAX = 1e18;
-/** In kube-state-metrics, where `job` is the source of a series. */
+/**
+ * The resources whose label has a different name. kube-state-metrics uses `job_name`, because `job` names the source of
+ * a series.
+ */
 const LABELS: Readonly<Record<string, string>> = { 'jobs.batch': 'job_name' };
 
 export function createMetricApis({ telemetry, client, clock }: Options): MetricApis {
   const ask = historyOf(telemetry);
-  /** The value of each object, by its name. */
+  /** Returns the value of each object, keyed by object name. */
   async function sums(question: SumQuestion & { by: string }, place: Parameters<AskHistory>[1]) {
     const samples = await ask(sumQuery(question), place);
     return new Map(samples.map(({ metric, value }) => [metric[question.by] ?? '', Number(value[1])]));
@@ -92,7 +95,7 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
     const by = LABELS[qualified(kind)] ?? kind.singular;
     const question = { metric, selector, by };
     const isMany = name === '*';
-    // Autoscalers know what to do about single Pods without a value.
+    // Autoscalers can cope with individual Pods that have no value.
     const needsAll = !(isMany && by === 'pod');
     const [names, values] = await Promise.all([
       isMany ? namesOf(kind, namespace, chosen) : [name],
@@ -144,7 +147,10 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
   };
 }
 
-/** Asks the history. Without the series of a silent node a sum would be too low, so `needsAll` refuses it. */
+/**
+ * Queries the metrics history. A sum would be too low without the series of an unresponsive node, so `needsAll` rejects
+ * such a result.
+ */
 type AskHistory = (query: string, place: { namespace: string | undefined; needsAll: boolean }) => Promise<Sample[]>;
 
 function historyOf(telemetry: Options['telemetry']): AskHistory {
@@ -168,12 +174,12 @@ function historyOf(telemetry: Options['telemetry']): AskHistory {
         'BadRequest',
         `the metric has more than ${SERIES_MAX} series here; choose some by a selector`,
       );
-    // What is no number has no quantity, and counts as missing.
+    // A value that is not a finite number cannot be a quantity, and counts as missing.
     return said.data.result.filter(({ value }) => Number.isFinite(Number(value[1])));
   };
 }
 
-/** @throws ApiError 404 for a path that names no object and metric. */
+/** Resolves the object and the metric that a path names. @throws ApiError 404 if it names none. */
 function objectOf(
   { resource, namespace, name, subresource }: MetricPlace,
   kinds: readonly Kind[],
@@ -202,7 +208,7 @@ function unavailable(error: unknown): never {
   throw new ApiError(503, 'ServiceUnavailable', `the metrics history: ${messageOf(error)}`, { cause: error });
 }
 
-/** In thousandths, as autoscalers count. */
+/** Formats a value as a quantity, rounded to the thousandths that autoscalers use. */
 function quantityOf(value: number): string {
   const bounded = Math.max(-QUANTITY_MAX, Math.min(value, QUANTITY_MAX));
   return formatQuantity({ nano: BigInt(Math.round(bounded * 1000)) * 1_000_000n, format: 'DecimalSI' });

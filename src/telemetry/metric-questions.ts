@@ -1,26 +1,30 @@
 /**
- * What custom.metrics.k8s.io and external.metrics.k8s.io are asked, as PromQL. Pure.
- * A name stands for the series of that name, or else for the rate of a counter: `requests` is also the rate of `requests_total`, and
- * `requests_per_second` that of `requests_total` or `requests`. A name that ends in `_total` is always a rate.
+ * Translates requests to custom.metrics.k8s.io and external.metrics.k8s.io into PromQL. Pure.
+ * A metric name refers to the series of that name or, failing that, to the rate of a counter: `requests` also means the
+ * rate of `requests_total`, and `requests_per_second` the rate of `requests_total` or `requests`. A name that ends in
+ * `_total` is always a rate.
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { parseLabelSelector, type Requirement } from '#src/api/selectors.ts';
 
-/** As Prometheus' scrapes of 30 seconds need it: four samples. */
+/** The window for rates. It holds four samples at a scrape interval of 30 seconds. */
 const RATE_WINDOW = '2m';
 const COUNTER = '_total';
 const PER_SECOND = '_per_second';
 
-/** The sum for each value of the label `by`, or one for all. `selector` is a label selector for series. */
+/**
+ * A request for one sum per value of the label `by`, or for a single overall sum. `selector` is a label selector for
+ * series.
+ */
 export interface SumQuestion {
   metric: string;
   selector: string | undefined;
   by?: string;
-  /** A value that a label must have. */
+  /** Restricts the sum to series whose label has this value. */
   only?: { label: string; value: string };
 }
 
-/** @throws ApiError 400 for a wrong selector. */
+/** Builds the PromQL query for a sum. @throws ApiError 400 for an invalid selector. */
 export function sumQuery({ metric, selector, by, only }: SumQuestion): string {
   const matchers = matchersOf(selector);
   if (only !== undefined) matchers.push(`${quoted(only.label)}=${quoted(only.value)}`);
@@ -32,7 +36,10 @@ export function sumQuery({ metric, selector, by, only }: SumQuestion): string {
   return sums.join(' or ');
 }
 
-/** Each series by itself; those of the first reading that finds any. @throws ApiError 400 for a wrong selector. */
+/**
+ * Builds the PromQL query for individual series, using the first interpretation of the name that finds any. @throws
+ * ApiError 400 for an invalid selector.
+ */
 export function seriesQuery(metric: string, selector: string | undefined): string {
   const matchers = matchersOf(selector);
   return readings(metric)
@@ -52,7 +59,7 @@ const rateOf =
   (matchers) =>
     `rate(${valueOf(name)(matchers)}[${RATE_WINDOW}])`;
 
-/** What the name may mean, the likeliest first. */
+/** Returns the possible interpretations of a metric name, most likely first. */
 function readings(metric: string): Reading[] {
   if (metric.endsWith(COUNTER)) return [rateOf(metric)];
   const found = [valueOf(metric), rateOf(metric + COUNTER)];
@@ -61,14 +68,14 @@ function readings(metric: string): Reading[] {
   return found;
 }
 
-/** JSON escapes what PromQL does, in the same way. */
+/** Quotes a PromQL string. JSON uses the same escaping. */
 const quoted = (text: string): string => JSON.stringify(text);
 
 function matchersOf(selector: string | undefined): string[] {
   return parseLabelSelector(selector).requirements.map(matcherOf);
 }
 
-/** A label that is missing equals an empty one in PromQL. */
+/** Converts a selector requirement into a PromQL matcher. In PromQL a missing label equals an empty one. */
 function matcherOf({ key, operator, values }: Requirement): string {
   const name = quoted(key);
   const oneOf = quoted(values.map((value) => value.replaceAll('.', '\\.')).join('|'));

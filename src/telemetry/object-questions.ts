@@ -1,54 +1,59 @@
-/** The questions about the objects of the past that nodes ask the telemetry processes of servers. They are plain JSON. */
+/** The requests about object history that nodes send to the telemetry processes of servers. They are plain JSON. */
 
-/** Why the process has no content of a version: too much changed at once, or the store has it encrypted. */
+/**
+ * The reason why a version's content is not stored: too much changed at once, or the store holds the object encrypted.
+ */
 export type Unkept = 'too much' | 'encrypted';
 
-/** What an object was until a change. */
+/** The state of an object before a change. */
 export interface Was {
-  /** As JSON; null: there was no such object, or its content is not kept (`unkept`). */
+  /** The object as JSON. Null if the object did not exist, or if its content is not stored (see `unkept`). */
   text: string | null;
   unkept?: Unkept;
-  /** The entries of a Secret that the change has set again. Their values are never kept. */
+  /** The keys of a Secret that the change rewrote. Their values are never stored. */
   entries?: string[];
 }
 
-/** The question `objects.add`: what has changed since the revision of the last one, each object once. */
+/**
+ * The body of an `objects.add` request: the changes since the previous request's revision, with each object listed
+ * once.
+ */
 export interface Added {
-  /** Ascending revisions, each that of the first change of its object. */
+  /** The changes in ascending revision order. Each has the revision of the first change of its object. */
   changes: { revision: number; atMs: number; key: string; was: Was }[];
-  /** With it, all changes up to this revision have been sent. */
+  /** If present, all changes up to this revision have been sent. */
   through?: { revision: number; atMs: number };
 }
 
-/** The answer to `objects.reach`; null: nothing is kept yet. */
+/** The range that the history covers, returned by `objects.reach`. The response is null if nothing is stored yet. */
 export interface Reach {
-  /** The objects of any moment since then are known. */
+  /** The earliest time for which the objects can be reconstructed. */
   sinceMs: number;
   /** All changes up to this revision are kept. */
   revision: number;
 }
 
-/** The question `objects.then`: the objects of a range of keys at a moment. */
+/** The body of an `objects.then` request, which asks for the objects in a key range at a point in time. */
 export interface ThenQuestion {
   atMs: number;
   from: string;
   to: string;
 }
 
-/** Its answer: the objects that have changed since. All others are as they are now. */
+/** The response to `objects.then`: the objects that have changed since that time. All others are the same as now. */
 export interface ThenAnswer {
   changed: { key: string; was: Was }[];
-  /** There are more; only the first are here. */
+  /** True if the list was truncated. */
   isCut: boolean;
 }
 
-/** The question `objects.between`: what has changed after one moment, up to another. */
+/** The body of an `objects.between` request, which asks for the changes after `fromMs` up to `untilMs`. */
 export interface BetweenQuestion {
   fromMs: number;
   untilMs: number;
-  /** The ranges of keys to look at. */
+  /** The key ranges to search. */
   ranges: { from: string; to: string }[];
-  /** The most objects of the answer; those with the newest changes are kept. */
+  /** The maximum number of objects in the response. The most recently changed objects are kept. */
   max: number;
 }
 
@@ -58,9 +63,9 @@ export interface Between {
   firstMs: number;
   lastMs: number;
   before: Was;
-  /** Absent: the object is as it is now. */
+  /** The object at the end of the period. If absent, it is the same as now. */
   after?: Was;
-  /** The entries of a Secret that were set again in between. */
+  /** The keys of a Secret that were rewritten during the period. */
   entries: string[];
 }
 

@@ -1,9 +1,12 @@
-/** Regular expressions of users for lines of logs: those of JavaScript, with `(?i)` in front to ignore case, as in other languages. */
+/**
+ * User-supplied regular expressions for log lines. They use JavaScript syntax, plus a leading `(?i)` to ignore case, as
+ * in other languages.
+ */
 import { Fault } from '#src/base/fault.ts';
 
 const CHARS_MAX = 1000;
 
-/** Compiles an expression. Run it under a limit of time only (logs/store/match.ts). Faults: LOGS_PATTERN. */
+/** Compiles an expression. Run it only with a time limit (logs/store/line-match.ts). Faults: LOGS_PATTERN. */
 export function patternOf(text: string): RegExp {
   const ignoresCase = text.startsWith('(?i)');
   const source = ignoresCase ? text.slice(4) : text;

@@ -1,6 +1,6 @@
-/** The answers of a node to its telemetry process about Pods, their output and the settings of logs. */
+/** The responses that a node gives its telemetry process about Pods, their output and the log settings. */
 
-/** A Pod as the folder of its logs names it. */
+/** The identity of a Pod, as it appears in the name of its log directory. */
 export interface PodName {
   uid: string;
   namespace: string;
@@ -12,14 +12,23 @@ export interface PodFacts extends PodName {
   /** The value of the annotation LEAVE_OUT_ANNOTATION. */
   leaveOut?: string;
   ips: string[];
-  /** The reasons why runs of containers began: `attempt` is the run, and `why` tells how the one before ended. */
+  /**
+   * The restarts of the Pod's containers. `attempt` identifies the new run, and `why` describes how the previous run
+   * ended.
+   */
   restarts: { container: string; attempt: number; why: string }[];
 }
 
-/** Regular expressions, one a line: lines of the Pod's containers that match one are neither kept nor sent. */
+/**
+ * The Pod annotation with regular expressions, one per line. Container log lines that match any of them are neither
+ * stored nor forwarded.
+ */
 export const LEAVE_OUT_ANNOTATION = 'kontiki/leave-out-logs';
 
-/** The answer to `logs.output`: lines of a container with their times, as its engine gives them; true marks a line of stderr. */
+/**
+ * The response to `logs.output`: a container's timestamped lines as the engine returns them. True marks a line from
+ * stderr.
+ */
 export interface AskedOutput {
   rows: [boolean, string][];
   /** True when there are more lines. */

@@ -1,4 +1,7 @@
-/** Answers the telemetry process of this node, which reads the output of Pods: the facts about Pods, and the settings. */
+/**
+ * Handles the requests for Pod information and log settings from this node's telemetry process, which reads the output
+ * of Pods.
+ */
 import type { ContainerStateTerminated, Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SERVICES } from '#src/api/resources.ts';
@@ -10,18 +13,18 @@ import { type Client, found } from '#src/client/client.ts';
 import { type AskedOutput, LEAVE_OUT_ANNOTATION, type PodFacts, type PodName } from './pod-facts.ts';
 import type { SettingsAnswer } from './settings.ts';
 
-/** The time for which deleted Pods are remembered: their last output may be read after they have gone from the API. */
+/** How long deleted Pods are remembered. Their last output may be read after they have been removed from the API. */
 const DELETED_MS = 2 * 60_000;
 
-/** Docker divides only lines that are longer. */
+/** The line length above which Docker splits a line. */
 const PART_CHARS_MAX = 16 * 1024;
-/** The most output of one container in one answer. */
+/** The maximum size of one container's output in a response. */
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 export interface PodAnswers {
   start(): void;
   stop(): void;
-  /** The questions that the process beside the node may ask, by name. */
+  /** The handlers for requests from the node's telemetry process, keyed by request name. */
   questions: Readonly<Record<string, (body: unknown) => unknown>>;
 }
 
@@ -45,7 +48,7 @@ export function createPodAnswers({
   const deleted = new BoundedCache<string, Pod>({ bytesMax: 16 * MIB, idle: { clock, ms: DELETED_MS } });
   let remove: (() => void) | undefined;
 
-  /** Finds a Pod by its name if need be: a static Pod has another uid than its mirror in the API. */
+  /** Finds a Pod, falling back to its name, because a static Pod has a different uid than its mirror Pod in the API. */
   const find = ({ uid, namespace, name }: PodName): Pod | undefined =>
     deleted.get(uid) ?? pods.get(namespace, name) ?? undefined;
 
@@ -68,7 +71,7 @@ export function createPodAnswers({
           return pod === undefined ? [] : [factsOf(pod, name)];
         });
       },
-      /** Answers with the Pod at an address, if it is of this node and has the address for itself. */
+      /** Returns the Pod with a given IP address, if it runs on this node and does not share the address. */
       'logs.sender'(body) {
         const { ip } = body as { ip: string };
         const pod = pods
@@ -106,7 +109,8 @@ async function outputOf(
     for (const line of lines) rows.push([stream === 'stderr', line]);
   });
   const isCut = bytes >= OUTPUT_BYTES_MAX;
-  // Of a container that runs, the engine gives whole lines, or parts that are longer than this.
+  // For a running container, the engine returns only complete lines or parts of at least this length. A shorter
+  // remainder is therefore final output.
   for (const [stream, rest] of Object.entries(rests))
     if (!isCut && rest !== '' && rest.length < PART_CHARS_MAX) rows.push([stream === 'stderr', rest]);
   return { rows, isCut };

@@ -2,22 +2,22 @@
 
 export interface ReceiverState {
   what: 'logs' | 'alerts' | 'samples';
-  /** Its name for users, without secrets. */
+  /** The receiver's display name, without secrets. */
   receiver: string;
-  /** The lines, alerts or samples that are not sent yet. */
+  /** The number of lines, alerts or samples that have not been sent yet. */
   waiting: number;
-  /** Since the process or the setting began. */
+  /** The number sent since the process started or the receiver was configured. */
   sent: number;
-  /** Those that it will never get: refused, or too old to wait longer. */
+  /** The number that the receiver will never get, because they were rejected or became too old. */
   dropped: number;
   /** True while the last attempt has failed. */
   isFailing: boolean;
 }
 
-/** The host of an address: its path, and a name before the host, may be secrets. */
+/** Returns only the host of a URL, because its path and user information may be secrets. */
 export const receiverName = (url: string): string => URL.parse(url)?.host ?? '';
 
-/** Adds the series of all receivers; those of one name are added up. */
+/** Emits the series of all receivers. Receivers with the same name are summed. */
 export function emitReceiverStates(
   states: readonly ReceiverState[],
   to: { add: (name: string, labels: Record<string, string>, value: number) => void },

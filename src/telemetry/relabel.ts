@@ -27,7 +27,8 @@ export function relabeler(rules: readonly Relabeling[]): Relabel {
 
 function stepOf(rule: Relabeling): Step {
   const { action, separator, targetLabel, replacement, modulus } = rule;
-  // The expression is compiled alone first: inside of our parentheses, a stray one of its own would go unnoticed.
+  // The expression is first compiled on its own. Inside the anchoring parentheses, an unbalanced parenthesis would go
+  // unnoticed.
   compileRegexp(rule.regex);
   const regexp = compileRegexp(`^(?s:${rule.regex})$`);
   const sourceOf = (labels: Labels): string => rule.sourceLabels.map((name) => labels[name] ?? '').join(separator);
@@ -74,7 +75,7 @@ function mapped(labels: Labels, regexp: Regexp, replacement: string): Labels {
   return result;
 }
 
-/** Fills in the groups. As in Go, `$1x` is the group called 1x, which does not exist. */
+/** Substitutes capture groups. As in Go, `$1x` refers to a group named 1x, which does not exist. */
 function filled(template: string, groups: readonly string[]): string {
   return template.replaceAll(/\$(?:(\$)|\{(\w+)\}|(\w+))/g, (_, dollar?: string, braced?: string, plain?: string) => {
     const name = braced ?? plain ?? '';
@@ -82,6 +83,6 @@ function filled(template: string, groups: readonly string[]): string {
   });
 }
 
-/** The last 8 bytes of the hash as a number, divided. */
+/** Returns the last 8 bytes of the hash as a number, modulo `modulus`. */
 const shardOf = (text: string, modulus: number): string =>
   String(new DataView(md5(text).buffer).getBigUint64(8) % BigInt(modulus));

@@ -1,12 +1,12 @@
 /**
- * Questions and their answers, both ways over one channel of messages: the node asks its process, and the process asks the node.
- * Read next: process/parts.ts (the questions that the process answers).
+ * Requests and responses in both directions over one message channel, between a node and its telemetry process.
+ * Read next: process/parts.ts (the requests that the process handles).
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** The most questions that wait for an answer at one time. */
+/** The maximum number of requests that may await a response at once. */
 export const ASKED_MAX = 1000;
 
 export type Spoken =
@@ -14,19 +14,22 @@ export type Spoken =
   | { type: 'answer'; id: number; answer: unknown }
   | { type: 'fault'; id: number; code: string; message: string; retry: Fault['retry'] };
 
-/** Answers one question. A Fault that it throws reaches the side that asked. */
+/** Handles one request. A Fault that it throws is passed to the requesting side. */
 export type Handler = (body: unknown) => unknown;
 export type Questions = Readonly<Record<string, Handler>>;
 
 export interface Dialogue {
-  /** Faults: TELEMETRY_TIMEOUT, TELEMETRY_BUSY, TELEMETRY_QUESTION (the other side does not know it), TELEMETRY_LOST, the other side's. */
+  /**
+   * Sends a request and waits for the response. Faults: TELEMETRY_TIMEOUT, TELEMETRY_BUSY, TELEMETRY_QUESTION (the
+   * other side has no such handler), TELEMETRY_LOST, and those of the handler.
+   */
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
   take(message: Spoken): void;
-  /** Call it when the other side has gone: all open questions fail. */
+  /** Fails all pending requests. Call it when the other side has disconnected. */
   lost(why: string): void;
 }
 
-/** Finds the handler of a question. Faults: TELEMETRY_QUESTION. */
+/** Finds the handler for a request name. Faults: TELEMETRY_QUESTION. */
 export function answerOf(questions: Questions, question: string): Handler {
   const handler = Object.hasOwn(questions, question) ? questions[question] : undefined;
   if (handler !== undefined) return handler;
@@ -36,7 +39,7 @@ export function answerOf(questions: Questions, question: string): Handler {
 export function createDialogue(options: {
   clock: Clock;
   send: (message: Spoken) => void;
-  /** The questions that this side answers. */
+  /** Returns the request handlers of this side. */
   questions: () => Questions;
 }): Dialogue {
   const { clock, send, questions } = options;

@@ -11,17 +11,19 @@ import type { TelemetrySettings } from './settings.ts';
 
 const COMMAND = 'telemetry';
 const FOLDER = 'telemetry';
-/** The delay of the first start, since the node starts Pods first. A question before that starts the process at once. */
+/**
+ * The delay before the first start, so that the node starts Pods first. An earlier request starts the process at once.
+ */
 const FIRST_START_MS = 3000;
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** The limit leaves room for a large query. */
+/** The heap limit of the process, with enough space for a large query. */
 const HEAP_MB_MAX = 256;
 
 interface Runner {
   start(): void;
   stop(): void;
-  /** Asks the process. Faults: TELEMETRY_OFF; those of Dialogue.ask. */
+  /** Sends a request to the telemetry process. Faults: TELEMETRY_OFF; those of `TelemetryRpcChannel.ask`. */
   ask(question: string, body: unknown, options: { timeoutMs: number }): Promise<unknown>;
 }
 
@@ -29,14 +31,14 @@ export function createRunner(options: {
   companions: Companions;
   clock: Clock;
   log: Log;
-  /** Absent: this node is a server. */
+  /** The node's role. If absent, the node is a server. */
   role?: 'agent' | undefined;
   nodeName: string;
   version: string;
   settings: TelemetrySettings;
-  /** The questions that the process may ask. */
+  /** Returns the handlers for requests from the telemetry process. */
   questions: () => Questions;
-  /** Called when a new process has started, which knows nothing yet. */
+  /** Called when a new telemetry process has started, with no state yet. */
   started: () => void;
 }): Runner {
   const { companions, clock, log, role, nodeName, version, settings, started } = options;
@@ -81,7 +83,7 @@ export function createRunner(options: {
     async ask(question, body, { timeoutMs }) {
       if (companion.state === 'stopped')
         throw new Fault('TELEMETRY_OFF', 'the telemetry of this node does not run', 'elsewhere');
-      // After a crash the pause holds, so that questions cannot restart the process in a busy loop.
+      // After a crash the restart delay is honored, so that requests cannot restart the process in a busy loop.
       if (companion.state === 'ended')
         throw new Fault('TELEMETRY_LOST', 'the telemetry of this node starts again', 'later');
       if (companion.state === 'waiting') companion.startNow();

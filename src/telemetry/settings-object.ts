@@ -1,4 +1,7 @@
-/** The settings of metrics and alerts that users make with kubectl (docs/metrics.md). Without them nothing leaves the cluster. */
+/**
+ * The metrics and alert settings that users edit with kubectl (docs/metrics.md). Without them nothing leaves the
+ * cluster.
+ */
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import {
   isFlag,
@@ -13,17 +16,17 @@ import {
   type Fields,
 } from '#src/base/shape.ts';
 
-/** A value, or the place where it is kept: a Secret in the same namespace. */
+/** A literal value, or a reference to a key of a Secret in the same namespace. */
 export type Hidden = string | { secret: string; key: string };
 
-/** The text of a setting whose Secrets are filled in (`revealed`). */
+/** Returns the text of a setting whose Secret references have been resolved. */
 export const textOf = (value: Hidden | undefined): string => (typeof value === 'string' ? value : '');
 export const headersOf = (headers: Record<string, Hidden> = {}): Record<string, string> =>
   Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, textOf(value)]));
 
-/** How the certificate of a server is checked. */
+/** The settings for verifying a server's certificate. */
 export interface ServerTrust {
-  /** PEM of what alone is trusted there; without it, the authorities of the machine. */
+  /** The only CA certificates to trust for this server, as PEM. If absent, the host's CAs are trusted. */
   ca?: Hidden;
   /** The host of the configured URL, since a Service is contacted at its address. Not set by users. */
   serverName?: string;
@@ -63,11 +66,11 @@ export interface RemoteWrite extends ServerTrust {
 }
 
 export interface TelemetryObject {
-  /** Labels that alerts and written series get, such as `cluster`. */
+  /** Labels such as `cluster` that are added to alerts and to remote-written series. */
   externalLabels?: Record<string, string>;
-  /** The address at which users find Prometheus' pages; texts of alerts may link to it. */
+  /** The external URL of the Prometheus pages, which alert templates may link to. */
   externalUrl?: string;
-  /** False switches off the rules that come with Kontiki. */
+  /** If false, the built-in rules are disabled. */
   ownRules?: boolean;
   alerts?: Receiver[];
   rules?: GivenGroup[];
@@ -83,7 +86,7 @@ const isAuthority: Check = (value) =>
   typeof value === 'string' ? value.includes('-----BEGIN CERTIFICATE') : HIDDEN(value);
 
 const OR_SECRET = 'or {secret: NAME, key: KEY}';
-/** Fields that settings of logs have, too. */
+/** Field checks that the log settings also use. */
 export const URL_FIELD: Fields[string] = [isUrl, 'a URL that begins with http:// or https://'];
 export const PASSWORD: Fields[string] = [optional(HIDDEN), `a text, ${OR_SECRET}`, 'hidden'];
 const TOP: Fields = {
@@ -118,7 +121,7 @@ const REMOTE: Fields = {
   ...SERVER,
 };
 
-/** Checks the settings. @throws Error that names the field, its value and what is right. */
+/** Validates the settings. @throws Error that names the field, its value and what is expected. */
 export function checkSettings(value: unknown): TelemetryObject {
   requireFields('', value, TOP);
   const settings = value as TelemetryObject;
@@ -140,7 +143,7 @@ export function checkSettings(value: unknown): TelemetryObject {
   };
 }
 
-/** The name in the URL, before a Service there is replaced by its address. */
+/** Saves the URL's host as the TLS server name, before a Service name is replaced by its address. */
 function withName<T extends ServerTrust>(one: T, url: string): T {
   const { protocol, hostname } = new URL(url);
   return protocol === 'http:' ? one : { ...one, serverName: hostname.replace(/^\[|\]$/g, '') };
@@ -149,7 +152,7 @@ function withName<T extends ServerTrust>(one: T, url: string): T {
 /** The names of the Secrets that settings of metrics and alerts mention. */
 export const secretsIn = ({ alerts, remoteWrite }: TelemetryObject): string[] => secretNamesIn([alerts, remoteWrite]);
 
-/** The names in all `{ secret: NAME, key: KEY }` of a value. */
+/** Returns the Secret names of all `{ secret: NAME, key: KEY }` references inside a value. */
 export function secretNamesIn(value: unknown): string[] {
   const found = new Set<string>();
   const look = (one: unknown): void => {

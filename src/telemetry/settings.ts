@@ -6,10 +6,10 @@ import { readSettings, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.t
 
 /** The settings of telemetry (`telemetry` in docs/settings.md). */
 export interface TelemetrySettings {
-  /** The disk space for metrics, and as much again for logs. */
+  /** The disk space for metrics. Logs get the same amount in addition. */
   maxSizeMb: number;
   maxAgeHours: number;
-  /** The disk space for the objects of the past, on servers; 0: none are kept. */
+  /** The disk space for object history on servers. 0 disables the history. */
   maxObjectsMb?: number;
 }
 
@@ -21,8 +21,9 @@ export const TELEMETRY_DEFAULTS: TelemetrySettings = {
 };
 
 /**
- * Reads the settings of logs, and the Secrets that they name.
- * `secretsIn` returns the names of the Secrets that the text needs. Faults: ApiError when an object cannot be read now.
+ * Reads the log settings and the Secrets that they name.
+ * The parameter `secretsIn` returns the names of the Secrets that the text needs. Faults: ApiError if an object is
+ * temporarily unreadable.
  */
 export async function logSettingsWith(
   client: Client,
@@ -41,7 +42,7 @@ export async function logSettingsWith(
 
 const bytesOf = (base64: string): Uint8Array => Uint8Array.fromBase64(base64);
 
-/** The answer to `logs.settings`: the text of the settings, and the values of the Secrets that were asked for. */
+/** The response to `logs.settings`: the text of the settings, and the values of the requested Secrets. */
 export interface SettingsAnswer {
   text: string;
   secrets: Record<string, Record<string, string>>;

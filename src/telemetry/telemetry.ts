@@ -1,10 +1,11 @@
 /**
- * Metrics, logs and traces with history: each node keeps those of its own Pods, in a process beside it. This is the node's side: it runs
- * the process, gives it what the node knows, and asks it and those of other nodes on behalf of the API's users.
- * Owns: the questions that a process asks its node.
+ * Metrics, logs and traces with history. Each node stores those of its own Pods in a separate telemetry process. This
+ * file is the node's side: it runs that process, supplies it with the node's data, and queries it and the processes of
+ * other nodes on behalf of API users.
+ * Owns: the requests that a telemetry process sends to its node.
  * Imports: std, ports, api, the node's cache, the wire's interfaces.
- * Never: sockets or files, except in process/ and the parts that it hosts.
- * Read next: process/parts.ts (the questions that the process answers), between-nodes.ts.
+ * Never: sockets or files, except in process/ and the subsystems that it hosts.
+ * Read next: process/parts.ts (the requests that the process handles), between-nodes.ts.
  */
 import { askEach } from '#src/base/ask-each.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
@@ -20,13 +21,13 @@ import type { TelemetrySettings } from './settings.ts';
 
 export interface Answers {
   answers: { node: string; answer: unknown }[];
-  /** The nodes without an answer, and the reasons. */
+  /** The nodes that did not respond, with the reasons. */
   away: {
     node: string;
     why: string;
     /** The node runs without telemetry. */
     keepsNone?: true;
-    /** The node is of a release that does not know the question. */
+    /** The node runs a release that does not support the request. */
     isOlder?: true;
   }[];
 }
@@ -35,11 +36,12 @@ export interface Telemetry {
   start(): void;
   stop(): void;
   /**
-   * Asks the process of this node. A body is a value that JSON can hold; an answer is that, or bytes.
+   * Sends a request to this node's telemetry process. The body is a JSON value, and the response is a JSON value or
+   * bytes.
    * Faults: those of the handler; TELEMETRY_TIMEOUT, TELEMETRY_LOST, TELEMETRY_BUSY.
    */
   ask: Ask;
-  /** Asks this node and all others, or only `nodes`, the same question. It never rejects. */
+  /** Sends the same request to this node and all others, or only to `nodes`. Never rejects. */
   askAll(
     question: string,
     body: unknown,
@@ -53,26 +55,29 @@ export interface TelemetryOptions {
   log: Log;
   /** The connections to other nodes, by their names. */
   peers: Peers;
-  /** Absent: this node is a server. */
+  /** The node's role. If absent, the node is a server. */
   role?: 'agent';
   nodeName: string;
-  /** All nodes of the cluster that keep telemetry, whether this one is among them or not. */
+  /** Returns all nodes of the cluster that store telemetry, which may or may not include this one. */
   nodes: () => string[];
   version: string;
   settings: TelemetrySettings;
-  /** The answers about Pods, whose output the process reads; without them, no such question has an answer. */
+  /** The handlers for requests about the Pods whose output the process reads. If absent, such requests fail. */
   pods?: PodAnswers;
   /** The node's own metrics (NodeFigures in own/own.ts); `known` lists what it has sent before. */
   figures?: (known: unknown) => Promise<unknown>;
-  /** Makes the part that tells the process of the cluster. Without it, the process learns nothing of that and has no targets. */
+  /**
+   * Creates the component that keeps the telemetry process informed about the cluster. Without it, the process has no
+   * scrape targets.
+   */
   follow?: (own: { ask: Ask; log: Log }) => Follower;
 }
 
-/** Keeps the process informed of the cluster. */
+/** Keeps the telemetry process informed about the cluster. */
 export interface Follower {
   start(): void;
   stop(): void;
-  /** Called when the process has started over, and knows nothing yet. */
+  /** Called when the telemetry process has restarted and lost its state. */
   again(): void;
 }
 
@@ -100,9 +105,9 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
 
   const others = (): string[] => options.nodes().filter((name) => name !== nodeName);
 
-  /** The questions that the process may ask its node. */
+  /** The handlers for requests from the telemetry process to its node. */
   const questions: Questions = {
-    /** Asks the processes of all other nodes the same question. */
+    /** Sends the same request to the telemetry processes of all other nodes. */
     others: (body) => askThese(others(), body as Parameters<typeof askOther>[2]),
     figures: (known) => options.figures?.(known),
     ...pods?.questions,
@@ -127,7 +132,7 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
 }
 
 export interface PartOptions {
-  /** The folder that belongs to this part. It exists. */
+  /** The subsystem's own directory, which already exists. */
   directory: string;
   nodeName: string;
   /** The version of this program. */
@@ -135,11 +140,14 @@ export interface PartOptions {
   settings: TelemetrySettings;
   clock: Clock;
   log: Log;
-  /** Asks the node a question (`questions` in ../telemetry.ts). */
+  /** Sends a request to the node (see `questions` in `createTelemetry`). */
   askNode: (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
-  /** Asks another part of this process. Faults: TELEMETRY_QUESTION when that part is not open; those of the part. */
+  /**
+   * Sends a request to another subsystem of this process. Faults: TELEMETRY_QUESTION if that subsystem is not open;
+   * those of its handler.
+   */
   askPart: (question: string, body: unknown) => Promise<unknown>;
-  /** Asks the processes of all other nodes the same question. Each `answer` is bytes, or a value that JSON can hold. */
+  /** Sends the same request to the telemetry processes of all other nodes. Each `answer` is bytes or a JSON value. */
   askOthers: (question: string, body: unknown, options: { timeoutMs: number }) => Promise<Answers>;
 }
 

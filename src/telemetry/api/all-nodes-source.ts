@@ -1,6 +1,6 @@
 /**
- * The series of all nodes as one source. Most series are on one node; those that moved, such as all series of the leader's node, are joined
- * by time.
+ * Presents the series of all nodes as one source. Most series are on a single node. Series that moved between nodes,
+ * such as all series of the leader's node, are merged by timestamp.
  */
 import type { Answers } from '#src/telemetry/telemetry.ts';
 import { lossesBetween } from '../series/losses.ts';
@@ -24,11 +24,14 @@ export interface Everywhere extends Source {
   labelNames(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Names>;
   labelValues(name: string, matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Names>;
   seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<{ found: Labels[]; missing: string[] }>;
-  /** The same source, for a caller that repeats the same queries. */
+  /** Returns a variant of this source for a caller that repeats the same queries. */
   inRounds(): RoundSource;
 }
 
-/** Rules ask for the same series in each round: other nodes are asked for all of them at once when it begins. */
+/**
+ * A source for rule evaluation. Rules select the same series in every round, so all of them are fetched from the other
+ * nodes together when a round begins.
+ */
 export interface RoundSource extends Source {
   begin(atMs: number): Promise<void>;
 }
@@ -43,15 +46,18 @@ interface EverywhereOptions {
   askOthers: AskOthers;
   timeoutMs: number;
   confine?: readonly Matcher[];
-  /** Nothing older is found. */
+  /** Samples older than this time are excluded. */
   sinceMs?: number | undefined;
-  /** Refuses selections that may lack series. Without it they are given, and name the nodes that did not answer. */
+  /**
+   * Rejects selections that may be missing series. If absent, such selections are returned with the names of the nodes
+   * that did not respond.
+   */
   silence?: Silence;
-  /** True when nodes that keep no telemetry are not named as missing. */
+  /** If true, nodes that store no telemetry are not reported as missing. */
   onlySilent?: boolean;
 }
 
-/** Creates the source. `confine` has matchers that are added to each selector, whatever the question says. */
+/** Creates the cluster-wide source. The matchers in `confine` are added to every selector, regardless of the query. */
 export function everywhere(options: EverywhereOptions): Everywhere {
   const { store, askOthers, timeoutMs, confine = [], sinceMs = -Infinity, silence, onlySilent = false } = options;
 
@@ -75,7 +81,8 @@ export function everywhere(options: EverywhereOptions): Everywhere {
       const others = answers.map(({ answer }) => unpackSeries(answer as Uint8Array));
       silence?.check(matchers, new Map(answers.map(({ node }, at) => [node, others[at]?.series.length ?? 0])), away);
       const series = merged([own, ...others]);
-      // Where two nodes have samples of one series at the same time, those that were left out are needed to put them in order.
+      // If two nodes have overlapping samples of one series, the omitted samples are needed to merge them, so select
+      // again without `edges`.
       if (series === undefined) return await this.select(asked, fromMs, toMs);
       return {
         series,
@@ -119,15 +126,18 @@ export function everywhere(options: EverywhereOptions): Everywhere {
   };
 }
 
-/** The most questions that are asked together. */
+/** The maximum number of selections in one batched request. */
 const TOGETHER_MAX = 500;
 
-/** Asks other nodes at the beginning of a round for all that was asked in the one before, at the same distance from its time. */
+/**
+ * At the start of a round, prefetches from the other nodes everything that the previous round selected, with the time
+ * ranges shifted to the new round.
+ */
 class Rounds {
   readonly #askOthers: AskOthers;
   readonly #timeoutMs: number;
   #atMs = 0;
-  /** The questions of this round, by their times as seen from its own. */
+  /** The selections of this round, keyed with times relative to the round's own time. */
   #asked = new Map<string, Selected>();
   #known = new Map<string, Answers>();
 
@@ -146,11 +156,11 @@ class Rounds {
     this.#known = new Map();
     if (questions.length < 2) return;
     const selected = questions.map(({ asked }) => asked);
-    // What is not known then is asked for by itself.
+    // If the prefetch fails, each selection is requested separately later.
     const replies = await this.#askOthers('metrics.selects', selected, { timeoutMs: this.#timeoutMs }).catch(
       () => undefined,
     );
-    // A node of an earlier release knows only single questions.
+    // A node of an earlier release does not support batched requests.
     if (replies === undefined || replies.away.some(({ isOlder }) => isOlder)) return;
     const { answers, away } = replies;
     const parts = answers.map(({ node, answer }) => ({ node, each: unpackEach(answer as Uint8Array) }));
@@ -182,7 +192,7 @@ export function keyOf(labels: Labels): string {
   return key;
 }
 
-/** Returns undefined when series from which samples were left out cannot be joined. */
+/** Merges the selections of several nodes. Returns undefined if series with omitted samples cannot be merged. */
 function merged(selections: readonly Selection[]): Series[] | undefined {
   if (selections.length === 1) return selections[0]?.series ?? [];
   const found = new Map<string, Series>();
@@ -221,7 +231,7 @@ function joined(a: Series, b: Series): Series | undefined {
   return { labels: a.labels, times: times.subarray(0, at), values: values.subarray(0, at) };
 }
 
-/** Joins a series and its later part, of which samples may be left out. Returns undefined when `b` does not begin after the end of `a`. */
+/** Appends `b` to `a`; either may have omitted samples. Returns undefined unless `b` begins after `a` ends. */
 function appended(a: Series, b: Series): Series | undefined {
   if (!((a.times.at(-1) ?? -Infinity) < (b.times[0] ?? Infinity))) return undefined;
   const first = a.values;

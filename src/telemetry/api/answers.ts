@@ -1,25 +1,28 @@
-/** The answers of a node about its own series to the questions of other nodes, which all-nodes-source.ts asks. */
+/** Handles requests from other nodes for this node's series. all-nodes-source.ts sends these requests. */
 import type { Edges, Matcher, SeriesStore } from '../series/series.ts';
 import { inTurns } from '../series/time-slices.ts';
 import { packEach, packing, packJson } from './pack.ts';
 
-/** The most samples that one node gives to another for one selector. */
+/** The maximum number of samples that a node returns to another node for one selector. */
 const SAMPLES_MAX = 7_000_000;
 
 export interface Selected {
   matchers: Matcher[];
   fromMs: number;
   toMs: number;
-  /** Nodes of earlier releases neither ask for them nor read them, and give all samples. */
+  /**
+   * Allows samples between the edges of query windows to be omitted. Nodes of earlier releases neither send nor read
+   * this field, and return all samples.
+   */
   edges?: Edges | undefined;
-  /** The label whose values are wanted. */
+  /** The label whose values are requested. */
   name?: string;
 }
 
-/** The most bytes of answers that are given together. Whatever is beyond them is asked for again by itself. */
+/** The maximum size of a batched response. Selections that do not fit are requested again separately. */
 const TOGETHER_BYTES_MAX = 16 << 20;
 
-/** The answers of this node to the questions of others. */
+/** Creates the handlers for series requests from other nodes. */
 export function answersToOthers(store: SeriesStore): Record<string, (body: unknown) => Promise<unknown>> {
   async function select({ matchers, fromMs, toMs, edges }: Selected): Promise<Uint8Array> {
     const { series } = await store.select(matchers, fromMs, toMs, edges);
@@ -31,12 +34,12 @@ export function answersToOthers(store: SeriesStore): Record<string, (body: unkno
 
   return {
     'metrics.select': (body) => select(body as Selected),
-    /** Many selectors at once; see unpackEach. */
+    /** Evaluates a batch of selectors. `unpackEach` decodes the response. */
     async 'metrics.selects'(body) {
       const each: (Uint8Array | undefined)[] = [];
       let bytes = 0;
       for (const asked of body as Selected[]) {
-        // A direct caller gets the error.
+        // The error is dropped here. The caller receives it when it repeats the selection separately.
         const answer = bytes < TOGETHER_BYTES_MAX ? await select(asked).catch(() => undefined) : undefined;
         bytes += answer?.length ?? 0;
         each.push(answer);

@@ -8,13 +8,13 @@ import { unpackJson } from './pack.ts';
 import { Params, selectorOf } from './params.ts';
 import type { AlertView, GroupView, TargetsView } from './views.ts';
 
-/** What this node knows, and how it asks the others. */
+/** This node's own targets, rules and metadata, and the function that queries the other nodes. */
 export interface ViewSources {
   askOthers: (question: string, body: unknown, how: { timeoutMs: number }) => Promise<Answers>;
   targets: () => TargetsView;
-  /** The groups of rules, if this node evaluates them. */
+  /** The rule groups, if this node evaluates them. */
   groups: () => GroupView[] | undefined;
-  /** What is known of the metrics of this node, by their names. */
+  /** The metadata of this node's metrics, keyed by metric name. */
   metadata: () => ReadonlyMap<string, Metadata>;
   /** The metrics of this node's targets. */
   targetsMetadata: () => Promise<TargetMetadata[]>;
@@ -97,7 +97,7 @@ export function createClusterViews(own: ViewSources): ClusterViews {
     for (const [name, one] of all.flat()) {
       if (wanted !== undefined && name !== wanted) continue;
       const known = found.get(name) ?? new Map<string, Metadata>();
-      // Programs may differ in what they say of a metric.
+      // Different programs may report different metadata for the same metric.
       if (known.size < perMetric && (found.has(name) || found.size < limit))
         found.set(name, known.set(JSON.stringify([one.type, one.help, one.unit]), one));
     }
@@ -113,7 +113,7 @@ export function createClusterViews(own: ViewSources): ClusterViews {
       .flat()
       .filter((one) => metric === undefined || one.metric === metric)
       .filter(({ target }) => (namespace === undefined || target['namespace'] === namespace) && fits(target))
-      // A question for one metric need not repeat its name.
+      // The metric name is omitted when the request asks for a single metric.
       .map(({ metric: name, ...one }) => ({ ...one, ...(metric === undefined && { metric: name }) }));
     const cut = limited(found, params);
     return { data: cut.found, warnings: cut.warnings, missing };

@@ -1,4 +1,4 @@
-/** The data of an answer, before it is written as JSON. */
+/** The data of a Prometheus API response, before it is serialized as JSON. */
 import type { Params } from './params.ts';
 
 export const ANSWER_MS_MAX = 30_000;
@@ -6,11 +6,11 @@ export const ANSWER_MS_MAX = 30_000;
 export interface Data {
   data: unknown;
   warnings?: string[];
-  /** The nodes that did not answer. */
+  /** The nodes that did not respond. */
   missing?: string[];
 }
 
-/** Cuts a list at the limit that the question sets. */
+/** Truncates a list to the request's `limit` parameter. */
 export function limited<T>(all: readonly T[], params: Params): { found: readonly T[]; warnings: string[] } {
   const limit = params.limit();
   if (limit === 0 || all.length <= limit) return { found: all, warnings: [] };

@@ -1,5 +1,6 @@
 /**
- * Writes the newest sample of each series as a page of text, for another Prometheus that scrapes the history of this one.
+ * Writes the newest sample of each series in the text exposition format, for another Prometheus that scrapes this one
+ * through federation.
  * Source: Prometheus 3, web/federate.go.
  */
 import type { Metadata } from '../scrape/exposition.ts';
@@ -7,10 +8,10 @@ import { type Series, STALE } from '../series/series.ts';
 
 const escaped = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
 
-/** Old readers fail on names with other characters: this form of the text has an underscore in their place, as Prometheus writes it. */
+/** Replaces characters that old scrapers reject in names with underscores, as Prometheus does in this text format. */
 const plain = (name: string): string => name.replaceAll(/[^\w:]/gu, '_').replace(/^\d/, '_');
 
-/** Many series have few names. */
+/** Creates a cached name sanitizer, because many series share a few names. */
 function createPlain(): (name: string) => string {
   const known = new Map<string, string>();
   return (name) => {
@@ -34,7 +35,7 @@ export function federationPage(found: readonly Series[], metadata: (name: string
     const shown = Number.isFinite(value) ? String(value) : Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf';
     const shownName = plainName(name);
     const lines = byName.get(shownName) ?? [];
-    // Without the label `instance` the reader would add its own.
+    // Without an `instance` label, the scraper would add its own.
     if (others['instance'] === undefined) pairs.push('instance=""');
     lines.push(`${shownName}{${pairs.join(',')}} ${shown} ${times[at]}\n`);
     byName.set(shownName, lines);
@@ -45,6 +46,6 @@ export function federationPage(found: readonly Series[], metadata: (name: string
     .join('');
 }
 
-/** Only counters and gauges have their type here, since the parts of a histogram stand alone. */
+/** Only counters and gauges are reported with their type, because the series of a histogram are written separately. */
 const typeOf = (metadata: Metadata | undefined): string =>
   ['counter', 'gauge'].includes(metadata?.type ?? '') ? (metadata?.type ?? '') : 'untyped';

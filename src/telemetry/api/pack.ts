@@ -1,16 +1,17 @@
 /**
- * Packs series for their way between nodes:
+ * Serializes series for transfer between nodes. The layout is:
  *
- *   u32 length of the head, head as JSON, padding to 8 bytes, then for each series its times, unless those of the one before, and values;
- *   where samples were left out, also the counts behind the times and the losses behind the values
+ * - the length of the header as u32, the header as JSON, and padding to 8 bytes;
+ * - for each series, its times (unless they equal those of the previous series) and its values;
+ * - if samples were omitted, also the counts after the times and the losses after the values.
  *
- * Numbers are little-endian doubles, as in the memory of every machine that this program runs on.
+ * Numbers are little-endian doubles, the native format of every machine that Kontiki runs on.
  */
 import { atOnce } from '#src/base/slices.ts';
 import { type Labels, Room, type Selection, type Series } from '../series/series.ts';
 
 interface Head {
-  /** For each series its labels, the number of its samples, and what is there, as a sum of the bits below. */
+  /** For each series: its labels, its sample count, and the flag bits below that describe which arrays follow. */
   series: [Labels, number, number][];
   missing: string[];
 }
@@ -23,14 +24,14 @@ const HAS_LOSSES = 4;
 const NUMBER_BYTES = 8;
 const padded = (length: number): number => Math.ceil(length / NUMBER_BYTES) * NUMBER_BYTES;
 
-/** JSON is sent as bytes, which the nodes between pass on as they are; any other value would be read and written there. */
+/** Encodes JSON as bytes, which relaying nodes forward unchanged. They would parse and reserialize any other value. */
 export const packJson = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value ?? null));
 export const unpackJson = (bytes: unknown): unknown => JSON.parse(new TextDecoder().decode(bytes as Uint8Array));
 
 export const packSeries = (series: readonly Series[], missing: string[] = []): Uint8Array =>
   atOnce(packing(series, missing));
 
-/** Packs series with a pause after each, since stored values are decoded here. */
+/** Packs series and yields after each one, because stored values are decoded here. */
 export function* packing(series: readonly Series[], missing: string[] = []): Generator<void, Uint8Array> {
   const head: Head = { series: [], missing };
   const parts: Float64Array[] = [];
@@ -59,7 +60,9 @@ export function* packing(series: readonly Series[], missing: string[] = []): Gen
   return bytes;
 }
 
-/** Packs several answers: their number and their lengths as u32, padding to 8 bytes, then each with its padding. */
+/**
+ * Packs several responses: their count and lengths as u32, padding to 8 bytes, and then each response with its padding.
+ */
 export function packEach(each: readonly (Uint8Array | undefined)[]): Uint8Array {
   const begin = padded(4 + 4 * each.length);
   const bytes = new Uint8Array(each.reduce((sum, one) => sum + padded(one?.length ?? 0), begin));
@@ -74,7 +77,10 @@ export function packEach(each: readonly (Uint8Array | undefined)[]): Uint8Array 
   return bytes;
 }
 
-/** An answer is undefined when it was too much, or there is none. @throws RangeError when the bytes are no answers. */
+/**
+ * Unpacks a batch of responses. An entry is undefined if it did not fit or is missing. @throws RangeError if the bytes
+ * are not a valid batch.
+ */
 export function unpackEach(bytes: Uint8Array): (Uint8Array | undefined)[] {
   const head = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const count = head.getUint32(0, true);
@@ -94,9 +100,9 @@ function isEqual(a: Float64Array | undefined, b: Float64Array | undefined): bool
   return true;
 }
 
-/** Reads packed series. @throws RangeError or SyntaxError when the bytes are no packed series. */
+/** Unpacks series. @throws RangeError or SyntaxError if the bytes are not valid packed series. */
 export function unpackSeries(packed: Uint8Array): Selection {
-  // Numbers begin at multiples of their size.
+  // A Float64Array must start at a multiple of 8 bytes.
   const bytes = packed.byteOffset % NUMBER_BYTES === 0 ? packed : packed.slice();
   const length = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0, true);
   const head = JSON.parse(new TextDecoder().decode(bytes.subarray(4, 4 + length))) as Head;

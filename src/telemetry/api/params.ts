@@ -1,9 +1,9 @@
-/** The parameters of Prometheus' HTTP API. Errors have the words of Prometheus, as far as clients read them. */
+/** Parses the parameters of Prometheus' HTTP API. Errors use Prometheus' wording where clients depend on it. */
 import { durationMsOf } from '#src/telemetry/durations.ts';
 import { QueryProblem, readExpression } from '../promql/promql.ts';
 import type { Matcher } from '../series/series.ts';
 
-/** The parameters of one request, sent in its address or as a form; a name may occur several times. */
+/** The parameters of one request, sent in the URL or as a form. A name may occur several times. */
 export class Params {
   readonly #all: readonly (readonly [string, string])[];
 
@@ -19,7 +19,7 @@ export class Params {
     return this.#all.flatMap(([own, value]) => (own === name ? value : []));
   }
 
-  /** The value of a parameter that must be there. @throws QueryProblem bad_data. */
+  /** Returns the value of a required parameter. @throws QueryProblem bad_data. */
   needed(name: string): string {
     const value = this.get(name);
     if (value === undefined || value === '') throw invalid(name, `it is missing`);

@@ -1,6 +1,6 @@
 /**
- * Prometheus' HTTP API, as Grafana and other clients use it. Every node answers for the whole cluster. A question that is confined to a
- * namespace finds only series with its label, whatever the expression says.
+ * Prometheus' HTTP API, as Grafana and other clients use it. Every node responds for the whole cluster. A request that
+ * is confined to a namespace finds only series with that namespace label, regardless of the expression.
  * Source: Prometheus 3, web/api/v1.
  * Read next: params.ts, all-nodes-source.ts, status.ts.
  */
@@ -21,11 +21,11 @@ export interface ApiQuestion {
   /** The path below `/api/v1/`, or `federate`, `-/ready`, `-/healthy`. */
   path: string;
   params: [string, string][];
-  /** The namespace to which the answer is confined. */
+  /** The namespace to which the response is confined. */
   namespace?: string;
-  /** With `namespace`: older samples are those of an earlier namespace of that name. */
+  /** Used with `namespace`. Samples older than this time belong to an earlier Namespace of the same name. */
   sinceMs?: number;
-  /** True when an answer without the series of a silent node is worse than none. */
+  /** If true, the request fails rather than return a result that lacks the series of an unresponsive node. */
   needsAll?: boolean;
 }
 
@@ -44,7 +44,7 @@ export interface ApiSources extends ViewSources {
 }
 
 const STATUS: Record<string, number> = { bad_data: 400, execution: 422, timeout: 503, canceled: 499, internal: 500 };
-/** The most numbers that one query may hold, of 8 bytes each: the memory of the process is small. */
+/** The maximum number of 8-byte values that one query may hold, because the process has little memory. */
 const SAMPLES_MAX = 6_000_000;
 const WARNINGS_MAX = 10;
 
@@ -182,13 +182,13 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
 
 class NotFound extends Error {}
 
-/** Any response shows that the history is open. */
+/** The responses of the health endpoints. Any response shows that the metrics store is open. */
 const UP: Readonly<Record<string, string>> = {
   '-/healthy': 'Prometheus Server is Healthy.\n',
   '-/ready': 'Prometheus Server is Ready.\n',
 };
 
-/** Grafana decides by the version which questions it may ask. */
+/** The build information. Grafana uses the version to decide which API features it may use. */
 const buildInfo = (version: string): Record<string, string> => ({
   version: '3.0.0',
   revision: `kontiki-${version}`,
@@ -226,7 +226,7 @@ const spanOf = (params: Params, nowMs: number): [number, number] => {
   return [params.timeMs('start', nowMs - 366 * DAY_MS), params.timeMs('end', nowMs)];
 };
 
-/** Answers questions about the series, names and values that there are. Without times, they cover all that is kept. */
+/** Handles the series endpoint. It and the label endpoints below cover all retained data if no time range is given. */
 async function series(nowMs: number, params: Params, source: Everywhere): Promise<Data> {
   const selectors = params.selectors();
   if (selectors.length === 0) throw invalid('match[]', 'no match[] parameter provided');

@@ -1,6 +1,7 @@
 /**
- * Remembers the answers to range queries, up to a short time ago. A dashboard asks the same again every half minute, and then only the last
- * steps are evaluated. Each step is an evaluation of its own, so the parts fit together.
+ * Caches the results of range queries, except for the most recent steps. A dashboard repeats its queries every half
+ * minute, and then only the last steps are evaluated. Steps are evaluated independently, so cached and fresh parts can
+ * be concatenated.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -9,15 +10,18 @@ import { type Answer, evaluate, type Expression, type QueryLimits } from '../pro
 import { keyOf } from '../series/labels.ts';
 import type { Labels, Source } from '../series/series.ts';
 
-/** Steps that are younger are evaluated again: samples may come late, and a node may have been slow. */
+/** Steps newer than this are always evaluated again, because samples may arrive late and a node may have been slow. */
 const UNSURE_MS = 5 * 60_000;
-/** The time after which all steps are evaluated again: an agent that was cut off sends what it measured hours ago. */
+/**
+ * The time after which all steps are evaluated again, because an agent that was disconnected may deliver samples from
+ * hours ago.
+ */
 const REMEMBERED_MS_MAX = 10 * 60_000;
 const BYTES_MAX = 20 * MIB;
 const POINT_BYTES = 100;
-/** A series costs its key, its labels and the objects around them. */
+/** Estimates the memory of a cached series: its key, labels, wrapper objects and points. */
 const seriesBytes = (key: string, points: number): number => 200 + 4 * key.length + points * POINT_BYTES;
-/** Longer queries are not remembered. */
+/** Queries longer than this are not cached. */
 const QUERY_CHARS_MAX = 10_000;
 
 export interface RangeTime {
@@ -36,7 +40,10 @@ interface Remembered {
 }
 
 export interface RangeMemory {
-  /** Evaluates a range query. `scope` names all that changes the answer but the query and its time. @throws QueryProblem */
+  /**
+   * Evaluates a range query. `scope` identifies everything that affects the result other than the query and its time
+   * range. @throws QueryProblem
+   */
   evaluate(asked: {
     expression: Expression;
     query: string;
@@ -54,7 +61,7 @@ export function createRangeMemory(clock: Clock): RangeMemory {
     all.delete(key);
     const untilMs = clock.wallMs() - UNSURE_MS;
     const toMs = startMs + Math.floor((untilMs - startMs) / stepMs) * stepMs;
-    // Without some nodes, the answer would stay wrong after they are back.
+    // A result that lacks some nodes is not cached, because it would stay wrong after they return.
     if (answer.resultType !== 'matrix' || answer.missing.length > 0 || answer.warnings.length > 0 || toMs < startMs)
       return;
     const series: Remembered['series'] = new Map(
@@ -68,14 +75,14 @@ export function createRangeMemory(clock: Clock): RangeMemory {
     async evaluate({ expression, query, scope, time, source, limits }) {
       const { startMs, endMs, stepMs } = time;
       const steps = (endMs - startMs) / stepMs;
-      // The evaluation itself refuses what is no range.
+      // An invalid range is left to the evaluator, which rejects it.
       const isRange = steps >= 0 && steps <= limits.stepsMax;
       if (!isRange || query.length > QUERY_CHARS_MAX || !isRepeatable(expression))
         return await evaluate(expression, time, source, limits);
       const key = JSON.stringify([query, scope, stepMs, startMs % stepMs]);
       const known = all.get(key);
       const nowMs = clock.wallMs();
-      // Steps from the future were remembered before the clock was set back.
+      // If the clock was set back, the cache may hold steps that are now in the future.
       const isUsable =
         known !== undefined &&
         known.fromMs <= startMs &&
@@ -92,7 +99,10 @@ export function createRangeMemory(clock: Clock): RangeMemory {
   };
 }
 
-/** Whether a step gives the same whenever it is evaluated: with `@` it depends on the query, with a negative offset on later samples. */
+/**
+ * Whether a step has the same result whenever it is evaluated. With `@` the result depends on the query's range, and
+ * with a negative offset on later samples.
+ */
 function isRepeatable(node: unknown): boolean {
   if (typeof node !== 'object' || node === null) return true;
   const { shift } = node as { shift?: { offsetMs: number; at?: unknown } };
@@ -105,7 +115,7 @@ function between(values: readonly Point[], fromMs: number, toMs: number): Point[
   return values.filter(([seconds]) => seconds * 1000 >= fromMs - 0.5 && seconds * 1000 <= toMs + 0.5);
 }
 
-/** Puts the remembered steps before the fresh ones. The series are sorted by labels, as those of every range query. */
+/** Prepends the cached steps to the fresh ones. The series are sorted by labels, as in every range query. */
 function joined(known: Remembered, fresh: Answer | undefined, { startMs, endMs }: RangeTime): Answer {
   const series = new Map(
     Array.from(known.series, ([key, { metric, values }]) => [key, { metric, values: between(values, startMs, endMs) }]),

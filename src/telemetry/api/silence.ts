@@ -1,6 +1,6 @@
 /**
- * Refuses answers that lack series because a node is silent. A dashboard shows such an answer with a warning, but an autoscaler would take
- * the smaller sum for less work and remove Pods.
+ * Rejects results that lack series because a node is unresponsive. A dashboard can show such a result with a warning,
+ * but an autoscaler would mistake the smaller sum for less load and remove Pods.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -8,17 +8,26 @@ import type { Answers } from '#src/telemetry/telemetry.ts';
 import { QueryProblem } from '../promql/promql.ts';
 import type { Matcher } from '../series/series.ts';
 
-/** The time after which a silent node is ignored: by then its Pods run on other nodes, and have their series there. */
+/**
+ * The time after which an unresponsive node is ignored. By then its Pods run on other nodes and have their series
+ * there.
+ */
 export const SILENT_MS_MAX = 10 * 60_000;
 
 export interface Silence {
-  /** Takes the outcome of one selector; `found` has the number of series of each node that answered. @throws QueryProblem timeout. */
+  /**
+   * Checks the outcome of one selector. `found` has the series count of each node that responded. @throws QueryProblem
+   * timeout.
+   */
   check(matchers: readonly Matcher[], found: ReadonlyMap<string, number>, away: Answers['away']): void;
 }
 
 export function createSilence(clock: Clock): Silence {
   const sinceMs = new Map<string, number>();
-  /** The answers of each node to a selector: a node that had no such series before is not missed. */
+  /**
+   * The last series count of each node for each selector. An unresponsive node that had no matching series does not
+   * fail the query.
+   */
   const remembered = new BoundedCache<string, Map<string, number>>({
     bytesMax: 8 * MIB,
     idle: { clock, ms: SILENT_MS_MAX },

@@ -10,7 +10,7 @@ import type { Labels, StoreStats } from '../series/series.ts';
 import type { Params } from './params.ts';
 import type { TargetsView } from './views.ts';
 
-/** The facts about a node's telemetry that no series has. */
+/** Information about a node's telemetry that is not available from any series. */
 export interface StatusSources {
   startedMs: number;
   limits: { maxSizeMb: number; maxAgeHours: number };
@@ -21,7 +21,10 @@ export interface StatusSources {
 const TOP_DEFAULT = 10;
 const FACTS = ['config', 'flags', 'runtimeinfo', 'walreplay'] as const;
 
-/** Returns undefined when there is no such page. A user of one namespace gets no external labels. */
+/**
+ * Returns a `status/…` page, or undefined if there is no such page. A user confined to one namespace gets no external
+ * labels.
+ */
 export function statusOf(
   page: string,
   { startedMs, limits, settings }: StatusSources,
@@ -30,7 +33,7 @@ export function statusOf(
   const retention = { time: `${limits.maxAgeHours}h`, size: `${limits.maxSizeMb}MB` };
   const { externalLabels = {} } = isConfined ? {} : settings();
   const pages: Record<(typeof FACTS)[number], () => unknown> = {
-    // JSON is YAML.
+    // JSON is valid YAML.
     config: () => ({
       yaml: `global: ${JSON.stringify({ scrape_interval: '30s', scrape_timeout: '10s', evaluation_interval: '30s', external_labels: externalLabels })}\n`,
     }),
@@ -48,7 +51,7 @@ export function statusOf(
       hostname: '',
       reloadConfigSuccess: true,
       lastConfigTime: new Date(startedMs).toISOString(),
-      // The program is not written in Go.
+      // The Go runtime fields are zero, because Kontiki is not written in Go.
       corruptionCount: 0,
       goroutineCount: 0,
       GOMAXPROCS: 0,
@@ -113,7 +116,7 @@ export function countsOf(
 
 const PARTS = /_(bucket|sum|count)$/;
 
-/** The metrics of each target, with what is known of them. `series` are those of the last minutes. */
+/** Yields the metrics of each target with their metadata. `series` are the series of the last few minutes. */
 export function* metadataOfTargets(
   { activeTargets }: TargetsView,
   series: readonly Labels[],

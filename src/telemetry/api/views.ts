@@ -1,4 +1,4 @@
-/** The views of targets, rules and alerts in the HTTP API. Their field names are Prometheus'. */
+/** The shapes of targets, rules and alerts in the HTTP API. The field names are those of Prometheus. */
 import type { Labels } from '../series/series.ts';
 
 export interface TargetsView {
@@ -35,7 +35,7 @@ export interface RuleView {
   lastError?: string;
   evaluationTime: number;
   lastEvaluation: string;
-  /** This field and those below belong to alerting rules. */
+  /** This field and the following ones are set only for alerting rules. */
   state?: 'inactive' | 'pending' | 'firing';
   duration?: number;
   keepFiringFor?: number;
@@ -45,7 +45,7 @@ export interface RuleView {
 
 export interface GroupView {
   name: string;
-  /** The object that has the group, as NAMESPACE/NAME. */
+  /** The object that defines the group, as NAMESPACE/NAME. */
   file: string;
   interval: number;
   limit: number;

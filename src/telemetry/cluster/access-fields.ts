@@ -1,5 +1,6 @@
 /**
- * The fields of a monitor's endpoint that are about access, read into the places of their values.
+ * Parses the authentication, TLS and proxy fields of a monitor's endpoint into references to the Secrets and ConfigMaps
+ * that hold their values.
  * Source: prometheus-operator 0.93, api reference (BasicAuth, SafeAuthorization, OAuth2, SafeTLSConfig, ProxyConfig).
  */
 import { isLocalHost } from '#src/telemetry/scrape/request.ts';
@@ -44,13 +45,13 @@ interface OAuth2Fields extends ProxyFields {
 export interface AccessFields extends ProxyFields {
   basicAuth?: { username?: KeySelector; password?: KeySelector };
   authorization?: { type?: string; credentials?: KeySelector };
-  /** The older form of `authorization`. An empty key means that there is none. */
+  /** The older form of `authorization`. An empty key means that no token is set. */
   bearerTokenSecret?: KeySelector;
   oauth2?: OAuth2Fields;
   tlsConfig?: TlsFields;
 }
 
-/** The place of a value: a key of an object. */
+/** A reference to one key of a Secret or ConfigMap. */
 export interface Place {
   kind: 'Secret' | 'ConfigMap';
   namespace: string;
@@ -69,7 +70,7 @@ export interface WantedTls {
 }
 
 export interface WantedProxy {
-  /** Undefined when the environment of the process names the proxy. */
+  /** The proxy URL, or undefined if the proxy comes from the process's environment. */
   url?: string;
   noProxy: string;
   connectHeaders: Record<string, Place[]>;
@@ -87,9 +88,12 @@ export interface WantedOAuth2 {
   proxy?: WantedProxy;
 }
 
-/** The access that a target needs, with the places of its values. */
+/** The access settings that a target needs, with references in place of the secret values. */
 export interface WantedAccess extends WantedTls {
-  /** The parts of the header `authorization` behind its type: for Basic, the name and the password. */
+  /**
+   * The type of the `authorization` header and the parts that follow it. For Basic, these are the user name and the
+   * password.
+   */
   credentials?: { type: string; parts: (Place | undefined)[] };
   oauth2?: WantedOAuth2;
   proxy?: WantedProxy;
@@ -97,7 +101,9 @@ export interface WantedAccess extends WantedTls {
 
 const WAYS = ['basicAuth', 'authorization', 'bearerTokenSecret', 'oauth2'] as const;
 
-/** Reads what an endpoint needs; undefined when it needs nothing. @throws Error for fields that do not fit together. */
+/**
+ * Parses the access settings of an endpoint. Returns undefined if it has none. @throws Error for conflicting fields.
+ */
 export function wantedAccess(endpoint: AccessFields, namespace: string): WantedAccess | undefined {
   const placeOf = placesIn(namespace);
   const { basicAuth, authorization, bearerTokenSecret } = endpoint;
@@ -189,7 +195,7 @@ function proxyOf(
   };
 }
 
-/** Checks an address outside of the Pods. Errors do not repeat it, for it may hold a password. */
+/** Validates a URL that points outside the Pods. Errors do not quote the URL, because it may contain a password. */
 function outsideUrl(text: string | undefined, schemes: readonly string[], field: string): string {
   const url = URL.parse(text ?? '');
   if (url === null || !schemes.includes(url.protocol.slice(0, -1)) || url.hostname === '')

@@ -1,6 +1,6 @@
 /**
- * The credentials and certificates with which a monitor's endpoint is scraped. They stand in Secrets and ConfigMaps of the monitor's
- * namespace, and only those of targets on this node are read.
+ * Resolves the credentials and certificates for scraping a monitor's endpoint. They are stored in Secrets and
+ * ConfigMaps of the monitor's namespace, and are read only for targets on this node.
  * Read next: access-fields.ts.
  */
 import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
@@ -9,7 +9,7 @@ import type { Place, WantedAccess, WantedOAuth2, WantedProxy, WantedTls } from '
 import type { Found } from './found-targets.ts';
 import { type ReadObject, Unreadable } from './secret-texts.ts';
 
-/** The address of a Service. The machine's DNS does not know the names of Services. */
+/** Returns the address of a Service. The host's DNS cannot resolve Service names. */
 export type AddressOf = (namespace: string, name: string) => string | undefined;
 
 interface Filled {
@@ -18,7 +18,10 @@ interface Filled {
   dropped: Found['dropped'];
 }
 
-/** Fills in the values. A target that lacks one is dropped, and the reason names its place. Faults: those of `read`. */
+/**
+ * Resolves the credentials of all targets. A target with a missing value is dropped, and the reason names the Secret or
+ * ConfigMap key. Faults: those of `read`.
+ */
 export async function withAccess(
   { targets, discoveries, dropped }: Found,
   read: ReadObject,
@@ -26,7 +29,7 @@ export async function withAccess(
 ): Promise<Filled> {
   const from = valuesFrom(read, addressOf);
   const filled: Filled = { targets: [], discoveries: [], dropped: [...dropped] };
-  /** Notes a value that is missing instead of what needs it. */
+  /** If a value is missing, records the target as dropped instead of adding it. */
   const attempt = async (pool: string, work: () => Promise<void>): Promise<void> => {
     try {
       await work();
@@ -55,10 +58,13 @@ export async function withAccess(
   return filled;
 }
 
-/** The namespace of the monitor that has a pool. */
+/** Returns the namespace of the monitor that a scrape pool belongs to. */
 const namespaceOf = ({ pool }: { pool: string }): string => pool.split('/')[1] ?? '';
 
-/** A Pod signs its certificate itself; any other server has to prove its name, as Prometheus expects it. */
+/**
+ * Resolves the access settings of one target. A Pod's certificate is self-signed, but any other server must prove its
+ * name, as Prometheus requires.
+ */
 export async function accessFor(
   wants: WantedAccess | undefined,
   isOutside: boolean,
@@ -68,10 +74,10 @@ export async function accessFor(
   return await accessOf(wants, from, isOutside);
 }
 
-/** A value that a Secret or ConfigMap lacks. */
+/** Thrown when a Secret or ConfigMap lacks a referenced value. */
 export class Missing extends Error {}
 
-/** Reads each object once. Faults: those of `read`; Missing. */
+/** Creates a resolver that reads each Secret or ConfigMap only once. Faults: those of `read`; `Missing`. */
 export function valuesFrom(read: ReadObject, addressOf: AddressOf): Values {
   const objects = new Map<string, ReturnType<ReadObject>>();
   const valueOf = async (place: Place | undefined): Promise<string | undefined> => {
@@ -117,7 +123,7 @@ async function accessOf(
   };
 }
 
-/** Files often end with a line break, which no header may have. */
+/** Reads a value without trailing line breaks. Files often end with one, and headers must not contain any. */
 export const lineOf = async (place: Place | undefined, { valueOf }: Values): Promise<string> =>
   ((await valueOf(place)) ?? '').replace(/[\r\n]+$/, '');
 
@@ -128,7 +134,7 @@ async function tlsOf(tls: WantedTls, { valueOf }: Values, provesName: boolean): 
   const minVersion = TLS_VERSIONS[tls.minVersion ?? ''];
   const maxVersion = TLS_VERSIONS[tls.maxVersion ?? ''];
   return {
-    // A secret goes only to a server that proves its name, unless the monitor allows any.
+    // Credentials are sent only to a server that proves its name, unless the monitor skips verification.
     isVerified: !tls.skipsVerification && (ca !== undefined || provesName),
     ...(ca !== undefined && { ca }),
     ...(cert !== undefined && { cert }),
@@ -172,7 +178,9 @@ async function proxyOf(
 
 const SERVICE = /^([^.]+)\.([^.]+)(\.svc(\.cluster\.local)?)?$/;
 
-/** A name without dots is that of a Service in the monitor's own namespace, if there is one. */
+/**
+ * Resolves the host of a URL if it names a Service. A name without dots is looked up in the monitor's own namespace.
+ */
 export function placeOfService(url: string, { addressOf }: Values, own = ''): { address?: string } {
   const { hostname } = new URL(url);
   const [, name = '', namespace = ''] = SERVICE.exec(hostname) ?? (own === '' ? [] : ['', hostname, own]);

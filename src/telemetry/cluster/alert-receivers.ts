@@ -59,18 +59,18 @@ export interface GivenReceiver {
 }
 
 interface Place {
-  /** The path of the field, for users. */
+  /** The path of the field, for error messages. */
   at: string;
   namespace: string;
   from: Values;
-  /** Called for a mistake that costs only this receiver. */
+  /** Called for a configuration error that disables only this receiver. */
   wrong: (why: string) => void;
 }
 
 const KNOWN = ['webhookConfigs', 'slackConfigs', 'pagerdutyConfigs', 'emailConfigs'] as const;
 const PAGERDUTY = 'https://events.pagerduty.com/v2/enqueue';
 
-/** Faults: those of reading an object. */
+/** Converts a receiver into its destinations. Faults: those of reading a Secret or ConfigMap. */
 export async function receiverOf(given: GivenReceiver, place: Place): Promise<Destination[]> {
   const found: Destination[] = [];
   const each = async <T>(
@@ -110,7 +110,7 @@ async function posted(
   { namespace, from }: Place,
   isReported: boolean,
 ): Promise<Pick<Extract<Destination, { type: 'webhook' }>, 'url' | 'address' | 'access' | 'sendResolved'>> {
-  // Errors do not repeat the address: often it is a secret itself.
+  // Errors do not quote the URL, because it is often a secret itself.
   if (!/^https?:\/\/[^/]/.test(url) || !URL.canParse(url))
     throw new Error(`${field} must be an address that begins with http:// or https://`);
   if (httpConfig.oauth2) throw new Error('httpConfig.oauth2 is not supported; use authorization or basicAuth');
@@ -130,7 +130,7 @@ async function webhook(given: WebhookConfig, place: Place): Promise<Destination>
   return { type: 'webhook', ...(await posted(url, 'url', given, place, true)), alertsMax: given.maxAlerts ?? 0 };
 }
 
-/** The names of Slack for those of the object. */
+/** Maps the field names of the AlertmanagerConfig to those of Slack. */
 const SLACK: Readonly<Record<string, string>> = {
   channel: 'channel',
   username: 'username',

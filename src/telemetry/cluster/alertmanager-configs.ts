@@ -1,7 +1,7 @@
 /**
- * Reads AlertmanagerConfigs: the receivers of a namespace's alerts. An invalid object is ignored; an unsupported kind of
- * receiver loses only that receiver. Source: prometheus-operator 0.93, api reference (AlertmanagerConfig, v1alpha1 and
- * v1beta1).
+ * Reads AlertmanagerConfigs, which define the receivers of a namespace's alerts. An invalid object is ignored. An
+ * unsupported receiver type disables only that receiver. Source: prometheus-operator 0.93, api reference
+ * (AlertmanagerConfig, v1alpha1 and v1beta1).
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
@@ -48,7 +48,7 @@ export interface AlertmanagerConfig extends KubeObject {
     route?: GivenRoute;
     receivers?: GivenReceiver[];
     inhibitRules?: { sourceMatch?: GivenMatcher[]; targetMatch?: GivenMatcher[]; equal?: string[] }[];
-    /** v1alpha1, and v1beta1. */
+    /** The time intervals are called `muteTimeIntervals` in v1alpha1 and `timeIntervals` in v1beta1. */
     muteTimeIntervals?: NamedTimes[];
     timeIntervals?: NamedTimes[];
   };
@@ -59,7 +59,9 @@ export interface Routings {
   mistakes: { config: Subject; why: string }[];
 }
 
-/** Faults: those of `read`. */
+/**
+ * Converts AlertmanagerConfigs into alert routings, and collects their configuration errors. Faults: those of `read`.
+ */
 export async function readRoutings(
   configs: readonly AlertmanagerConfig[],
   read: ReadObject,
@@ -73,7 +75,7 @@ export async function readRoutings(
     const { metadata, spec = {} } = config;
     const { namespace = '', name = '' } = metadata;
     try {
-      // Without a route, its receivers are never notified.
+      // The receivers of a config without a route are never notified.
       if (spec.route === undefined) continue;
       const times = timesOf([...(spec.muteTimeIntervals ?? []), ...(spec.timeIntervals ?? [])]);
       const receivers: Record<string, Routing['receivers'][string]> = {};
@@ -86,7 +88,7 @@ export async function readRoutings(
       const scope = namespace === SETTINGS_NAMESPACE ? {} : { namespace };
       found.routings.push({ name: `${namespace}/${name}`, ...scope, route, receivers, inhibitions, times });
     } catch (error) {
-      // A Secret that is missing is a mistake; one that cannot be read now is read again.
+      // A missing Secret is a configuration error. A Secret that is temporarily unreadable is read again later.
       if (isApiError(error)) throw error;
       wrong(messageOf(error));
     }
@@ -94,7 +96,7 @@ export async function readRoutings(
   return found;
 }
 
-/** What a route inherits. */
+/** The fields that a route inherits from its parent. */
 type Inherited = Pick<Route, 'receiver' | 'groupBy' | 'groupWaitMs' | 'groupIntervalMs' | 'repeatMs'>;
 const TOP: Inherited = {
   receiver: '',

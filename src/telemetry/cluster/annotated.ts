@@ -1,4 +1,7 @@
-/** Finds the Pods that ask for it by annotations: `prometheus.io/scrape: "true"`, with `port`, `path` and `scheme`. Pure. */
+/**
+ * Finds the scrape targets of Pods that opt in with the annotation `prometheus.io/scrape: "true"`, optionally with
+ * `port`, `path` and `scheme`. Pure.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import { hostPort, isPort, type Labels } from './found-targets.ts';
@@ -7,12 +10,12 @@ import { INTERVAL_MS } from './monitors.ts';
 
 const ANNOTATION = 'prometheus.io/';
 
-/** The targets of one Pod. Without a port, each declared one is scraped. */
+/** Returns the targets of one Pod. Without a port annotation, every declared port is scraped. */
 export function annotated(pod: Pod): ScrapeTarget[] {
   const { metadata, status, spec } = pod;
   const asked = (name: string): string | undefined => metadata.annotations?.[ANNOTATION + name];
   if (asked('scrape') !== 'true' || status?.phase !== 'Running') return [];
-  // An init container that is no sidecar has ended before the Pod runs.
+  // An init container that is not a sidecar has exited before the Pod runs.
   const declared = openingsOf(pod).flatMap(({ container, isInit, port: own }) =>
     own === undefined || (isInit && container.restartPolicy !== 'Always')
       ? []

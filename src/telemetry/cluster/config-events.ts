@@ -1,4 +1,7 @@
-/** Tells users of mistakes in their objects, by Events: again every half hour, since Events are kept for an hour. */
+/**
+ * Reports configuration errors in users' objects as Events. Each is repeated every half hour, because Events expire
+ * after an hour.
+ */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { EventRecorder, Subject } from '#src/client/event-recorder.ts';

@@ -1,5 +1,6 @@
 /**
- * Keeps the telemetry process of a server informed of the cluster, from its start on, and as leaders come and go. Agents ask for their part.
+ * Keeps a server's telemetry process up to date with the cluster, from its start and across leader changes. Agents
+ * request their own part from a server.
  * Read next: watch.ts.
  */
 import type { Cache } from '#src/client/cache.ts';
@@ -51,7 +52,7 @@ export function followCluster(options: {
   nodeName: string;
   /** Called with the term while this node leads, and with undefined when it no longer does. */
   onLeadership: (handle: (term: number | undefined) => void) => () => void;
-  /** Reads the settings from a text of YAML. @throws ApiError. */
+  /** Parses the settings from YAML. @throws ApiError. */
   readSettings: (text: string) => unknown;
   ask: Ask;
 }): ClusterFollower {
@@ -74,7 +75,8 @@ export function followCluster(options: {
       warned = message;
     },
     wrongMonitor(monitor, { pool, why, mistake }) {
-      // Every server finds a wrong endpoint, but the other mistakes only where there is a target.
+      // Every server detects an invalid endpoint, so only the leader reports it. Other errors are detected only on a
+      // node that has a target.
       if (!leads && mistake === 'endpoint') return;
       const [, , , endpoint] = pool.split('/');
       const isPart = endpoint !== undefined && mistake !== 'twice';
@@ -116,24 +118,26 @@ export function followCluster(options: {
   };
 }
 
-/** Answers a question of the agent with this name. Faults: TELEMETRY_QUESTION; ApiError when an object cannot be read now. */
+/**
+ * Handles a request from the named agent. Faults: TELEMETRY_QUESTION; ApiError if an object is temporarily unreadable.
+ */
 type AnswerAgent = (agent: string, question: string) => Promise<unknown>;
 
 /**
- * Tells agents what their telemetry needs of the cluster and what a node may not read through the API: the targets among its own Pods with
- * their credentials, and where metrics and logs are sent.
+ * Gives agents the cluster information that their telemetry needs but that a node may not read through the API: the
+ * targets among the agent's own Pods with their credentials, and the destinations of metrics and logs.
  * Never: anything about Pods of other nodes, alerts and their receivers, Secrets that the settings do not name.
  */
 function createAgentAnswers(options: {
   reader: Pick<ClusterReader, 'viewOf'>;
   client: Client;
-  /** Reads a text of YAML. @throws ApiError. */
+  /** Parses YAML. @throws ApiError. */
   parse: (text: string) => unknown;
 }): AnswerAgent {
   const { reader, client, parse } = options;
 
   async function view(agent: string): Promise<NodeView> {
-    // Without `beyond`, there are no servers to ask for targets.
+    // With `beyond` false, the view has no HTTP or DNS discoveries.
     const { targets, dropped, settings } = await reader.viewOf(agent, { beyond: false, isAgent: true });
     if (settings === undefined) return { targets, dropped };
     const { externalLabels, remoteWrite } = settings;
@@ -151,7 +155,7 @@ function createAgentAnswers(options: {
   };
 }
 
-/** A mistake in the settings is reported by the code that uses them. */
+/** Returns the Secrets that the settings name. Invalid settings are reported by the code that uses them, not here. */
 function namesIn(text: string, parse: (text: string) => unknown): string[] {
   try {
     return secretNamesIn(parse(text));
@@ -160,7 +164,7 @@ function namesIn(text: string, parse: (text: string) => unknown): string[] {
   }
 }
 
-/** The kinds that are sent to the process. Every node already caches all of them, except quotas. */
+/** The kinds that are sent to the telemetry process. Every node already caches all of them, except ResourceQuotas. */
 const MIRRORED: readonly ResourceRef[] = [
   resources.PODS,
   resources.NODES,
@@ -185,26 +189,26 @@ const MIRRORED: readonly ResourceRef[] = [
 const NAMED: readonly ResourceRef[] = [resources.CONFIG_MAPS, resources.SECRETS];
 /** How long changes are batched before they are sent. */
 const GATHER_MS = 1000;
-/** The most changes in one message: the process needs a few milliseconds for them. */
+/** The maximum number of changes in one message. The telemetry process handles this many in a few milliseconds. */
 const CHANGES_MAX = 200;
 const TELL_MS_MAX = 30_000;
 
 interface Mirror {
   start(): void;
   stop(): void;
-  /** Tells the mirror whether this node leads. Each call with true starts over with all objects. */
+  /** Sets whether this node is the leader. Each call with true sends all objects again. */
   lead(leads: boolean): void;
 }
 
 /**
- * Tells the process of the leader's node the objects of the cluster, and their changes: the process makes series of them (../kube-state/).
- * The cache of a node has the objects anyway.
+ * Sends the cluster's objects and their changes to the leader's telemetry process, which turns them into series
+ * (../kube-state/). The objects come from the cache that the node has anyway.
  */
 function createMirror(options: {
   cache: Cache;
   clock: Clock;
   log: Log;
-  /** Sends changes to the process. With `isFirst`, it first forgets everything it has. */
+  /** Sends changes to the telemetry process. With `isFirst`, the process first discards all objects that it has. */
   send: (state: { isFirst: boolean; changes: ObjectChange[] }, how: { timeoutMs: number }) => Promise<unknown>;
 }): Mirror {
   const { cache, clock, log, send } = options;
@@ -212,7 +216,7 @@ function createMirror(options: {
     ...MIRRORED.map((resource) => cache.whole<KubeObject>(resource)),
     ...NAMED.map((resource) => cache.metadata(resource)),
   ];
-  /** The part that the process does not know yet; undefined while this node does not lead. */
+  /** The changes that have not been sent yet, or undefined while this node is not the leader. */
   let unsent: Unsent | undefined;
   let removals: (() => void)[] = [];
   const sending = createLoop({
@@ -295,7 +299,7 @@ interface Unsent {
 
 const isLeft = ({ isFirst, changes }: Unsent): boolean => isFirst || changes.size > 0;
 
-/** Removes the parts of which no series is made: templates, annotations, images of nodes. */
+/** Strips the parts of an object that no series uses: templates, annotations and the image lists of Nodes. */
 function lean(change: ObjectChange): ObjectChange {
   const { object, resource } = change;
   if (object === undefined) return change;

@@ -1,4 +1,4 @@
-/** The targets that were found for one node, and the places that are none, with the reason. Pure. */
+/** The scrape targets found for one node, and the candidates that were dropped, with the reason. Pure. */
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -9,13 +9,16 @@ import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
 import type { WantedAccess } from './access-fields.ts';
 
 export interface Found {
-  targets: (ScrapeTarget & { /** The places of its secrets. */ wants?: WantedAccess })[];
-  /** Servers and names that the process asks for more targets. */
+  targets: (ScrapeTarget & { /** References to the target's credentials. */ wants?: WantedAccess })[];
+  /** The HTTP and DNS discoveries that the telemetry process queries for more targets. */
   discoveries: (Discovery & {
     wants?: WantedAccess;
-    /** What its targets need. */ targetsWant?: WantedAccess;
+    /** References to the credentials of the discovered targets. */ targetsWant?: WantedAccess;
   })[];
-  /** The targets that are not scraped, and why: the monitor is not valid here, or a relabeling drops them. */
+  /**
+   * The targets that are not scraped, each with the reason: the monitor is invalid here, or a relabeling drops the
+   * target.
+   */
   dropped: Dropped[];
 }
 
@@ -23,31 +26,31 @@ export interface Dropped {
   pool: string;
   why: string;
   /**
-   * The monitor has to be changed: this field of it is wrong for every Pod, or names a value that is missing. `twice`: its targets are scraped,
-   * but count double.
+   * Set if the monitor must be corrected. `endpoint`: a field is invalid for every Pod. `value`: a referenced value is
+   * missing. `twice`: the targets are scraped, but their series are counted twice.
    */
   mistake?: 'endpoint' | 'value' | 'twice';
 }
 
-/** What a node needs to know of the cluster to find its targets. */
+/** The cluster objects that a node needs in order to find its targets. */
 export interface Ground {
   /** The Pods of this node that have an address. */
   pods: readonly Pod[];
   services: readonly Service[];
   slices: (namespace: string, service: string) => readonly EndpointSlice[];
   nodes: readonly Node[];
-  /** Undefined: another node asks for what is no Pod. */
+  /** The inputs for targets that are not Pods. Undefined if another node scrapes those targets. */
   beyond: { ingresses: readonly Ingress[] } | undefined;
 }
 
 export type Labels = Record<string, string>;
 
-/** A place that a monitor chose, with its address and all labels that relabelings may read. */
+/** A candidate target that a monitor selected, with its address and all labels that relabelings may read. */
 export interface Place {
   labels: Labels;
-  /** The address of the Pod, if it is one. */
+  /** The IP address of the Pod, if the candidate is a Pod. */
   podIp?: string;
-  /** Its name for users. */
+  /** The candidate's name in messages to users. */
   name: string;
 }
 
@@ -56,7 +59,7 @@ export const hostPort = (host: string, port: number): string => `${bareHost(host
 
 export const isPort = (port: number): boolean => Number.isInteger(port) && port > 0 && port < 65_536;
 
-/** Adds the targets of a job. @throws Error when a field of the job is wrong. */
+/** Adds the targets of a job. @throws Error if a field of the job is invalid. */
 export function addTargets(
   found: Found,
   { job, wants }: { job: ScrapeJob; wants: WantedAccess | undefined },

@@ -1,5 +1,5 @@
 /**
- * The labels of a target that relabelings may read: `__meta_kubernetes_…`, as Prometheus' service discovery has them.
+ * The `__meta_kubernetes_…` labels of a target, which relabelings may read, as in Prometheus' service discovery.
  * Source: Prometheus 3, documentation of kubernetes_sd_config.
  */
 import type { ObjectMeta } from '#src/api/object.ts';
@@ -48,11 +48,11 @@ export function podMeta({ metadata, spec, status }: Pod): Labels {
 
 type ContainerPort = NonNullable<Container['ports']>[number];
 
-/** A container of a Pod, and one of its ports; a container without any has no port. */
+/** A container of a Pod with one of its ports. `port` is undefined for a container that declares none. */
 export interface Opening {
   container: Container;
   isInit: boolean;
-  /** The engine's id, such as `docker://…`; empty before the container was made. */
+  /** The container engine's id, such as `docker://…`. Empty until the container is created. */
   id: string;
   port: ContainerPort | undefined;
 }
@@ -90,7 +90,7 @@ export const serviceMeta = ({ metadata }: Service): Labels => ({
   ...objectMeta('__meta_kubernetes_service', metadata),
 });
 
-/** A port of a Service itself. */
+/** Returns the meta labels for a port of a Service. */
 export function servicePortMeta({ spec }: Service, port: ServicePort): Labels {
   const prefix = '__meta_kubernetes_service';
   return {
@@ -104,7 +104,7 @@ export function servicePortMeta({ spec }: Service, port: ServicePort): Labels {
   };
 }
 
-/** An endpoint of a Service, under the names for Endpoints and for EndpointSlices. */
+/** Returns the meta labels for an endpoint of a Service, with both the Endpoints and the EndpointSlice label names. */
 export function endpointMeta(slice: EndpointSlice, endpoint: Endpoint, port: EndpointPort, service: string): Labels {
   const { conditions, hostname = '', nodeName = '', targetRef, zone = '' } = endpoint;
   const { ready = true, serving = ready, terminating = false } = conditions ?? {};
@@ -140,7 +140,7 @@ export function endpointMeta(slice: EndpointSlice, endpoint: Endpoint, port: End
 
 export function nodeMeta({ metadata, spec, status }: Node): Labels {
   const prefix = '__meta_kubernetes_node';
-  // Of several addresses of one type, the first counts.
+  // If a Node has several addresses of one type, the first is used.
   const addresses = (status?.addresses ?? [])
     .toReversed()
     .map(({ type, address }) => [`${prefix}_address_${type}`, address]);

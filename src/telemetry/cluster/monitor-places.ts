@@ -1,4 +1,4 @@
-/** Finds the places that an endpoint of a ServiceMonitor or a PodMonitor chooses. Pure. */
+/** Finds the candidate targets that an endpoint of a ServiceMonitor or PodMonitor selects. Pure. */
 import type { ObjectMeta } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -20,7 +20,9 @@ import type { Monitor, MonitorEndpoint } from './monitors.ts';
 
 type Named = { metadata: ObjectMeta };
 
-/** The phases in which a Pod no longer runs. A pending one may already answer, for example if its sidecars run. */
+/**
+ * The phases in which a Pod no longer runs. A Pending Pod may already respond, for example if its sidecars are running.
+ */
 const ENDED = ['Failed', 'Succeeded'];
 
 const isLeftOut = ({ status }: Pod, { filterRunning }: MonitorEndpoint): boolean =>
@@ -40,7 +42,10 @@ function attached({ spec }: Monitor, pod: Pod, nodes: readonly Node[]): Labels {
   return node === undefined ? {} : nodeMeta(node);
 }
 
-/** The place of a container without ports has only the Pod's address: relabelings may add a port. */
+/**
+ * Builds a candidate for a Pod. For a container without ports the address is only the Pod's IP, and relabelings may add
+ * a port.
+ */
 const placeOf = ({ metadata, status }: Pod, port: number | undefined, labels: Labels): Place => {
   const podIp = status?.podIP ?? '';
   const address = port === undefined ? bareHost(podIp) : hostPort(podIp, port);
@@ -94,7 +99,7 @@ export function servicePlaces(ground: Ground, monitor: Monitor, endpoint: Monito
   });
 }
 
-/** The ports of an endpoint, by the name of the Service's port, or by the container's port. */
+/** Selects the ports of an endpoint by Service port name or by container port. */
 function portsOf(pod: Pod, ports: readonly EndpointPort[], { port, targetPort }: MonitorEndpoint): EndpointPort[] {
   if (port) return ports.filter(({ name }) => name === port);
   const all = [...ports, ...otherPorts(pod, ports)];
@@ -103,7 +108,10 @@ function portsOf(pod: Pod, ports: readonly EndpointPort[], { port, targetPort }:
   return all.filter((one) => wanted.some(({ port: own }) => own?.containerPort === one.port));
 }
 
-/** The ports that the containers of a Pod declare and its Service does not have: Prometheus finds them behind the Service, too. */
+/**
+ * Returns the ports that a Pod's containers declare but its Service does not expose. Prometheus also discovers these
+ * through the Service.
+ */
 export function otherPorts(pod: Pod, ports: readonly EndpointPort[]): EndpointPort[] {
   const declared = new Set(openingsOf(pod).flatMap(({ port }) => port?.containerPort ?? []));
   return [...declared].filter((port) => !ports.some((one) => one.port === port)).map((port) => ({ port }));
@@ -117,7 +125,10 @@ interface Behind {
   endpoint: MonitorEndpoint;
 }
 
-/** The labels that each endpoint of a Service has. `more` are those of its Pod; the job and the endpoint win over copied labels. */
+/**
+ * Returns the labels of a Service endpoint. `more` holds the labels from its Pod. The `job` and `endpoint` labels
+ * override copied labels.
+ */
 function serviceLabels({ service, slice, one, monitor, endpoint }: Behind, port: EndpointPort, more: Labels): Labels {
   const { name = '', namespace = '', labels = {} } = service.metadata;
   const { spec = {} } = monitor;
@@ -160,7 +171,10 @@ function outsidePlaces(behind: Behind, nodes: readonly Node[]): Place[] {
   });
 }
 
-/** The API servers and kubelets of this cluster give their metrics without being scraped: twice, their series would count double. */
+/**
+ * Whether the endpoint is an API server or kubelet of this cluster. Their metrics are collected without scraping, so a
+ * scrape would count their series twice.
+ */
 function isCollected({ metadata }: Service, ip: string, port: number | undefined, nodes: readonly Node[]): boolean {
   if (metadata.namespace === 'default' && metadata.name === 'kubernetes') return true;
   return nodes.some(

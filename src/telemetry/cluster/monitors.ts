@@ -26,7 +26,7 @@ export interface MonitorEndpoint extends AccessFields {
   metricRelabelings?: Partial<Relabeling>[];
 }
 
-/** The limits of each scrape, and the number of targets; 0 means none. */
+/** The limits on each scrape and on the number of targets. 0 means no limit. */
 export interface LimitFields {
   sampleLimit?: number;
   targetLimit?: number;
@@ -59,7 +59,7 @@ export interface Monitor extends KubeObject {
 }
 
 export const INTERVAL_MS = 30_000;
-/** The shortest interval: more frequent scrapes would cost a node more than the numbers of its Pods are worth. */
+/** The shortest scrape interval. More frequent scrapes would cost a node more than the metrics are worth. */
 export const INTERVAL_MS_MIN = 5000;
 const TIMEOUT_MS = 10_000;
 const DAY_MS = 86_400_000;
@@ -73,7 +73,7 @@ export function timesOf({ interval, scrapeTimeout }: Pick<MonitorEndpoint, 'inte
   return { intervalMs, timeoutMs: Math.min(intervalMs, durationMsOf(scrapeTimeout ?? '') || TIMEOUT_MS) };
 }
 
-/** The limits of a monitor. The smaller limit holds; 0 means that the monitor has none. */
+/** Returns the scrape limits of a monitor, capped by the built-in limits. 0 means that the monitor sets no limit. */
 export function limitsOf(spec: LimitFields): ScrapeLimits {
   const least = (own: number | undefined, most: number): number => (own ? Math.min(own, most) : most);
   return {
@@ -91,10 +91,13 @@ function bytesOf(text = ''): number | undefined {
   return amount === undefined ? undefined : Number(amount) * 1024 ** ' KMGTE'.indexOf(unit || ' ');
 }
 
-/** The actions that write a label, or compare with one. */
+/** The relabeling actions that require `targetLabel`, because they write that label or compare with it. */
 const NEED_TARGET = new Set(['replace', 'hashmod', 'lowercase', 'uppercase', 'keepequal', 'dropequal']);
 
-/** Fills in the defaults. `field` is the name of the list. @throws Error that names the field of a wrong rule: one would stop the scrapes of all. */
+/**
+ * Fills in the defaults of relabeling rules. `field` is the name of the list. @throws Error naming the field of an
+ * invalid rule, because a single invalid rule would stop all scrapes.
+ */
 export function relabelingsOf(given: readonly Partial<Relabeling>[] = [], field = 'relabelings'): Relabeling[] {
   return given.map((one, i) => {
     const { action = 'replace', regex = '(.*)', targetLabel = '' } = one;

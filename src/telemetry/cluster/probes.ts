@@ -1,5 +1,5 @@
 /**
- * The targets of Probes: a prober, such as the blackbox exporter, is asked about each address. Pure.
+ * Finds the targets of Probes. For each address, a prober such as the blackbox exporter is scraped. Pure.
  * Source: prometheus-operator 0.93, api reference (ProbeSpec).
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
@@ -42,7 +42,7 @@ export interface Probe extends KubeObject {
   spec?: ProbeSpec;
 }
 
-/** Adds the targets of one Probe. One node asks the prober for the whole cluster. */
+/** Adds the targets of one Probe. A single node scrapes the prober for the whole cluster. */
 export function addProbe(found: Found, { beyond }: Ground, probe: Probe): void {
   if (beyond === undefined) return;
   const { metadata, spec = {} } = probe;
@@ -71,7 +71,7 @@ export function addProbe(found: Found, { beyond }: Ground, probe: Probe): void {
   }
 }
 
-/** The address that is probed is a parameter of the question; relabelings may change it. */
+/** The probed address is a parameter of the request to the prober, and relabelings may change it. */
 const placeOf = (probed: string, labels: Place['labels']): Place => ({
   labels: { ...labels, __param_target: probed, instance: probed },
   name: probed,
@@ -84,7 +84,7 @@ const placesOfIngress = (ingress: Parameters<typeof ingressPlaces>[0]): Place[] 
       __meta_kubernetes_ingress_scheme: scheme,
       __meta_kubernetes_ingress_path: path,
     } = labels;
-    // A rule for all hosts names none that could be asked for.
+    // A rule that matches all hosts has no host name to probe.
     if (host === '') return [];
     return placeOf(`${scheme}://${host}${path}`, {
       ...labels,

@@ -1,6 +1,6 @@
 /**
- * Reads what the telemetry of one node needs to know of the cluster: the targets among its Pods, and the settings. Servers read it for
- * themselves and for agents, which may not see monitors and their Secrets.
+ * Reads the cluster information that one node's telemetry needs: the targets among its Pods, and the settings. Servers
+ * read it for themselves and for agents, which are not allowed to read monitors and their Secrets.
  * Read next: settings.ts.
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
@@ -34,17 +34,20 @@ export const OPERATOR = 'monitoring.coreos.com';
 /** The part of the cluster that a node's telemetry needs to know. */
 export interface NodeView {
   targets: ScrapeTarget[];
-  /** Servers and names that are asked for more targets, if there are any. */
+  /** The HTTP and DNS discoveries that are queried for more targets, if any. */
   discoveries?: Discovery[];
   dropped: { pool: string; why: string }[];
-  /** The settings; undefined while there is a mistake in them and no right ones are known from before. */
+  /** The telemetry settings. Undefined if they are invalid and no earlier valid settings are known. */
   settings?: TelemetryObject;
 }
 
 export interface ClusterReader {
   start(): void;
   stop(): void;
-  /** With `beyond`, this node also asks for what is no Pod: one does it for the cluster. Faults: ApiError when an object cannot be read now. */
+  /**
+   * Returns a node's view. With `beyond`, it includes the targets that are not Pods, which one node scrapes for the
+   * whole cluster. Faults: ApiError if an object is temporarily unreadable.
+   */
   viewOf(node: string, options?: { beyond: boolean; isAgent?: boolean }): Promise<NodeView>;
   /** Reads the routes and receivers of AlertmanagerConfigs. Faults: ApiError if an object cannot be read now. */
   routings(): Promise<Routings>;
@@ -53,15 +56,15 @@ export interface ClusterReader {
 export function createClusterReader(options: {
   cache: Cache;
   client: Client;
-  /** Reads a text of YAML. @throws ApiError. */
+  /** Parses YAML. @throws ApiError. */
   parse: (text: string) => unknown;
   /** Reads the settings from their text. @throws Error that names the field. */
   readSettings: (text: string) => TelemetryObject;
-  /** Called for a mistake in the settings. */
+  /** Called for an error in the settings. */
   wrong: (object: Subject, error: unknown) => void;
-  /** Called for a monitor whose endpoint is not scraped because of a mistake. */
+  /** Called for a monitor whose endpoint is not scraped because of a configuration error. */
   wrongMonitor: (monitor: Subject, dropped: Dropped) => void;
-  /** The servers and names that gave the process no targets when they were asked last. */
+  /** Returns the HTTP and DNS discoveries that gave the telemetry process no targets on their last query. */
   unanswered: () => Promise<Dropped[]>;
 }): ClusterReader {
   const { cache, client, parse, readSettings, wrong } = options;
@@ -75,7 +78,8 @@ export function createClusterReader(options: {
   const addressOf: AddressOf = (namespace, name) => {
     const address = services.get(namespace, name)?.spec?.clusterIP;
     if (address !== 'None') return address;
-    // A headless Service has the addresses of its endpoints only. The same one is taken each time, so that nothing starts over.
+    // A headless Service has only the addresses of its endpoints. The same address is picked each time, so that the
+    // configuration does not change needlessly.
     const endpoints = slices.byIndex('service', `${namespace}/${name}`).flatMap((slice) => slice.endpoints ?? []);
     const ready = endpoints.flatMap(({ conditions, addresses }) => (conditions?.ready === false ? [] : addresses));
     return ready.toSorted()[0];
@@ -90,7 +94,7 @@ export function createClusterReader(options: {
     const found = all.flatMap((slice) => {
       if (slice.addressType !== family) return [];
       const target = slice.ports?.find((one) => (one.name ?? '') === (own?.name ?? ''))?.port;
-      // The names of a headless Service lead to its Pods, at any port.
+      // The DNS name of a headless Service resolves directly to its Pods, so the port is not translated.
       const at = isHeadless ? port : own && target;
       const ready = (slice.endpoints ?? []).filter(({ conditions }) => conditions?.ready !== false);
       return at === undefined ? [] : ready.flatMap(({ addresses: [ip] }) => (ip === undefined ? [] : hostPort(ip, at)));
@@ -142,7 +146,10 @@ export function createClusterReader(options: {
   };
 }
 
-/** An agent makes its mirror Pods itself, in any namespace and with any labels, so it gets no monitor's credentials for them. */
+/**
+ * Finds the targets of an agent. An agent creates its own mirror Pods, in any namespace and with any labels, so it
+ * receives no monitor credentials for them.
+ */
 function targetsOfAgent(around: Surroundings): Found {
   const all = targetsOf(around);
   const pods = around.pods.filter(({ metadata }) => metadata.annotations?.[MIRROR_ANNOTATION] === undefined);

@@ -1,6 +1,6 @@
 /**
- * The places that `kubernetesSDConfigs` of a ScrapeConfig find, by the role of what is looked for. Pods are found by their own node; what is no
- * Pod by one node for the whole cluster. Pure.
+ * Finds the candidate targets of a ScrapeConfig's `kubernetesSDConfigs`, for each discovery role. Each node finds its
+ * own Pods, and a single node finds all other targets for the whole cluster. Pure.
  * Source: Prometheus 3, documentation of kubernetes_sd_config.
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -33,7 +33,7 @@ export interface KubernetesDiscovery {
 type Find = (ground: Ground, asked: Asked) => Place[];
 
 interface Asked {
-  /** Whether an object is in one of the namespaces, and chosen by the selectors. */
+  /** Whether an object is in one of the namespaces and matches the selectors. */
   isChosen: (object: KubeObject) => boolean;
   attachesNode: boolean;
 }
@@ -49,7 +49,7 @@ const ROLES: Readonly<Record<string, Find>> = {
   ingress: ({ beyond }, { isChosen }) => (beyond?.ingresses ?? []).filter(isChosen).flatMap(ingressPlaces),
 };
 
-/** @throws Error that names the field, its value and the fix. */
+/** Returns the candidates of one Kubernetes discovery. @throws Error that names the field, its value and the fix. */
 export function rolePlaces(ground: Ground, asked: KubernetesDiscovery, ownNamespace: string): Place[] {
   const role = asked.role?.toLowerCase() ?? '';
   const find = Object.hasOwn(ROLES, role) ? ROLES[role] : undefined;
@@ -157,7 +157,7 @@ function nodePlaces(node: Node): Place[] {
   ];
 }
 
-/** One place for each path of each rule. */
+/** Returns one candidate for each path of each Ingress rule. */
 export function ingressPlaces(ingress: Ingress): Place[] {
   const secure = (ingress.spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts);
   const isSecure = (host: string): boolean =>

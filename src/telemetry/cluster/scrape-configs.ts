@@ -1,6 +1,6 @@
 /**
- * The targets of ScrapeConfigs. Static ones, those in files and the objects of this cluster are found here; servers and names are left to the
- * process, which may ask them. Pure.
+ * Finds the targets of ScrapeConfigs. Static targets, targets in files and objects of this cluster are resolved here.
+ * HTTP and DNS discovery is left to the telemetry process, which can use the network. Pure.
  * Source: prometheus-operator 0.93, api reference (ScrapeConfigSpec).
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
@@ -49,18 +49,18 @@ export interface ScrapeConfig extends KubeObject {
   spec?: ScrapeConfigSpec;
 }
 
-/** Returns the groups of targets in a file. @throws Error that tells why there are none. */
+/** Returns the target groups in a file. @throws Error that explains why they cannot be read. */
 export type ReadTargets = (namespace: string, path: string) => readonly TargetGroup[];
 
 export const poolOf = ({ metadata }: ScrapeConfig): string => `scrapeConfig/${metadata.namespace}/${metadata.name}`;
 
-/** Adds the targets of one ScrapeConfig. A field that is wrong, or not supported, costs only the targets behind it. */
+/** Adds the targets of one ScrapeConfig. An invalid or unsupported field drops only the targets that depend on it. */
 export function addScrapeConfig(found: Found, ground: Ground, config: ScrapeConfig, readTargets: ReadTargets): void {
   const { metadata, spec = {} } = config;
   const { namespace = '' } = metadata;
   const pool = poolOf(config);
   const wrong = (why: string): void => {
-    // Each node finds the same mistakes; only one reports them.
+    // Every node detects the same errors, so only one node reports them.
     if (ground.beyond !== undefined) found.dropped.push({ pool, why, mistake: 'endpoint' });
   };
   const attempt = <T>(field: string, work: () => T): T | undefined => {

@@ -1,4 +1,4 @@
-/** Reads the texts in Secrets and ConfigMaps. */
+/** Reads the values of Secrets and ConfigMaps as text. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
@@ -8,8 +8,8 @@ import type { Client } from '#src/client/client.ts';
 export class Unreadable extends Error {}
 
 /**
- * Returns the values of one object by their keys; undefined when there is no such object. Faults: ApiError when it cannot be read now;
- * Unreadable.
+ * Returns the values of one object by key, or undefined if the object does not exist. Faults: ApiError if it is
+ * temporarily unreadable; `Unreadable`.
  */
 export type ReadObject = (place: {
   kind: 'Secret' | 'ConfigMap';

@@ -14,13 +14,14 @@ export interface SettingsReaderOptions {
   addressOf: (namespace: string, name: string) => string | undefined;
   /** The ready endpoints of a Service behind one of its ports, as HOST:PORT. */
   endpointsOf: (namespace: string, name: string, port: number) => readonly string[];
-  /** Called for a mistake in the settings. */
+  /** Called for an error in the settings. */
   wrong: (object: Subject, error: unknown) => void;
 }
 
 /**
- * Returns a function that reads the settings as they are now. While there is a mistake in them, it returns the last right ones, or undefined
- * when there were none: without them, samples that wait for a store would be dropped. Faults: ApiError when an object cannot be read now.
+ * Returns a function that reads the current settings. While they are invalid, it returns the last valid settings, or
+ * undefined if there never were any. Without this fallback, samples queued for a remote store would be dropped. Faults:
+ * ApiError if an object is temporarily unreadable.
  */
 export function createSettingsReader(options: SettingsReaderOptions): () => Promise<TelemetryObject | undefined> {
   const { client, readObject, readSettings } = options;
@@ -42,10 +43,11 @@ export function createSettingsReader(options: SettingsReaderOptions): () => Prom
     const wrong = (error: unknown): void => {
       if (object !== undefined) options.wrong(object, error);
     };
-    // A ConfigMap may hold only the settings of logs.
+    // The text may be empty, because the ConfigMap may hold only log settings.
     const settings = text.trim() === '' ? {} : attempt(() => readSettings(text), wrong);
     if (settings === undefined) return right;
-    // A Secret that cannot be read now is no mistake in the settings: the error reaches the caller, who reads all again.
+    // A temporarily unreadable Secret is not an error in the settings. That error propagates to the caller, which reads
+    // everything again.
     const fill = await filledIn(settings).catch((error: unknown) => {
       if (!(error instanceof Unreadable)) throw error;
       wrong(error);
@@ -68,7 +70,10 @@ function attempt<T>(work: () => T, failed: (error: unknown) => void): T | undefi
 const SERVICE = /^([^.]+)\.([^.]+)(\.svc(\.cluster\.local)?)?$/;
 const PORTS: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 
-/** Replaces the names of Services by their addresses: the process asks the machine's DNS, which does not know these names. */
+/**
+ * Replaces Service names with their addresses, because the telemetry process uses the host's DNS, which cannot resolve
+ * them.
+ */
 function withAddresses(
   settings: TelemetryObject,
   { addressOf, endpointsOf }: Pick<SettingsReaderOptions, 'addressOf' | 'endpointsOf'>,
@@ -82,8 +87,8 @@ function withAddresses(
     return url.toString();
   };
   /**
-   * Each Alertmanager must get an alert repeatedly. If they got it in turns, through their Service, all would consider it
-   * resolved.
+   * Every Alertmanager replica must receive each alert repeatedly. If their Service balanced the notifications between
+   * them, all of them would consider the alert resolved.
    */
   const each = (text: string): string[] => {
     const url = new URL(text);

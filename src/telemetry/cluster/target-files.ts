@@ -1,7 +1,8 @@
 /**
- * The files that ScrapeConfigs name (`fileSDConfigs`). Prometheus' operator puts ConfigMaps and Secrets into Prometheus' container as files; here
- * a path leads to those of the ScrapeConfig's own namespace:
- *   /etc/prometheus/configmaps/NAME/KEY, /etc/prometheus/secrets/NAME/KEY
+ * Reads the files that ScrapeConfigs name in `fileSDConfigs`. The Prometheus operator mounts ConfigMaps and Secrets
+ * into the Prometheus container. Here the same paths refer to the ConfigMaps and Secrets of the ScrapeConfig's own
+ * namespace:
+ * /etc/prometheus/configmaps/NAME/KEY, /etc/prometheus/secrets/NAME/KEY
  */
 import { GROUPS_FORM, isTargetGroups, type TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
 import type { ReadTargets, ScrapeConfig } from './scrape-configs.ts';
@@ -9,7 +10,10 @@ import type { ReadObject } from './secret-texts.ts';
 
 const PATH = /^\/etc\/prometheus\/(configmaps|secrets)\/([^/]+)\/([^/]+)$/;
 
-/** Reads the objects behind all files at once, so that the targets can be found without waiting. Faults: those of `read`. */
+/**
+ * Reads the ConfigMaps and Secrets for all files in advance, so that target discovery can run synchronously. Faults:
+ * those of `read`.
+ */
 export async function readTargetFiles(
   configs: readonly ScrapeConfig[],
   read: ReadObject,
@@ -44,7 +48,7 @@ function placeOf(
   return { kind, namespace, name, key, id: `${kind}/${namespace}/${name}` };
 }
 
-/** The last part of a path may have one `*`. */
+/** Matches a key against the last segment of a path, which may contain one `*`. */
 function isMatch(pattern: string, key: string): boolean {
   const [begin = '', ...rest] = pattern.split('*');
   if (rest.length === 0) return key === pattern;
@@ -57,7 +61,8 @@ function groupsIn(text: string, parse: (text: string) => unknown, where: string)
   try {
     value = parse(text);
   } catch {
-    // What the parser says repeats the text, which may be a secret; Events show this message.
+    // The parser's error is discarded because it quotes the text, which may be a secret, and this message appears in
+    // Events.
     throw new Error(`${where} is no valid YAML or JSON; it must be a list such as ${GROUPS_FORM}`);
   }
   if (!isTargetGroups(value)) throw new Error(`${where} must be a list such as ${GROUPS_FORM}`);

@@ -1,9 +1,9 @@
 /**
- * Finds what one node scrapes: those of its Pods that have annotations or that monitors choose, and, on one node of the cluster, all that is
- * no Pod. Pure.
- * As with Prometheus, whoever may create monitors chooses the addresses that are asked. The process refuses those of the node itself
- * (base/local-addresses.ts).
- * Read next: monitor-places.ts, scrape-configs.ts, probes.ts.
+ * Finds the targets that one node scrapes: its own Pods that are annotated or selected by monitors and, on one node of
+ * the cluster, all targets that are not Pods. Pure.
+ * As with Prometheus, anyone who may create monitors chooses the addresses that are scraped. The telemetry process
+ * rejects the node's own addresses (base/local-addresses.ts).
+ * Read next: monitor-candidates.ts, scrape-configs.ts, probes.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -15,10 +15,10 @@ import { limitsOf, type Monitor, type MonitorEndpoint, relabelingsOf, timesOf } 
 import { addProbe, type Probe } from './probes.ts';
 import { addScrapeConfig, type ReadTargets, type ScrapeConfig } from './scrape-configs.ts';
 
-/** The most targets of one node. */
+/** The maximum number of targets on one node. */
 const TARGETS_MAX = 2000;
 
-/** Jobs whose series each cluster has without a monitor (docs/metrics.md). */
+/** The jobs whose series Kontiki collects in every cluster without a monitor (docs/metrics.md). */
 const OWN_JOBS: ReadonlySet<string> = new Set(['node-exporter', 'kube-state-metrics']);
 
 const countedTwice = (job: string | undefined): string =>

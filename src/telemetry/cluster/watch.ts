@@ -34,14 +34,14 @@ export interface ClusterView extends NodeView {
   routings?: Routing[];
 }
 
-/** The reasons why PrometheusRules are not valid, by NAMESPACE/NAME. */
+/** The validation errors of PrometheusRules, keyed by NAMESPACE/NAME. */
 export type Problems = Record<string, string>;
 
 export interface ClusterWatch {
   start(): void;
   stop(): void;
   lead(leads: boolean): void;
-  /** Call it when the process has started over and knows nothing yet. */
+  /** Sends everything again. Call it after the telemetry process has restarted and lost its state. */
   again(): void;
 }
 

@@ -1,4 +1,7 @@
-/** Makes the series of Nodes, Namespaces, ResourceQuotas, ConfigMaps, Secrets, PersistentVolumes, their claims and their classes. */
+/**
+ * Emits the series of Nodes, Namespaces, ResourceQuotas, ConfigMaps, Secrets, PersistentVolumes, PersistentVolumeClaims
+ * and StorageClasses.
+ */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -17,7 +20,7 @@ import {
 } from './samples.ts';
 
 const ROLE = 'node-role.kubernetes.io/';
-/** Alerts about free space leave out a claim where this label is `true`. */
+/** Free-space alerts ignore a PersistentVolumeClaim that has this label set to `true`. */
 const EXCLUDED = 'excluded-from-alerts';
 
 export function emitNode({ metadata, spec, status }: Node, emit: EmitSample): void {

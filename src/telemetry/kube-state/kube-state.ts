@@ -1,6 +1,7 @@
 /**
- * The state of the cluster's objects as series, under the names of kube-state-metrics. One node stores them for all: the leader's, whose
- * cache is whole. An object is read once for each change, and its series are stored at each interval. Pure.
+ * Exposes the state of the cluster's objects as series, with the metric names of kube-state-metrics. Only the leader's
+ * node stores them, because its cache is complete. An object is read once per change, and its series are stored at each
+ * interval. Pure.
  * Read next: ../cluster/follow.ts (where the objects come from).
  */
 import type { KubeObject } from '#src/api/object.ts';
@@ -16,7 +17,7 @@ import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 const PHASES = ['Pending', 'Succeeded', 'Failed', 'Running', 'Unknown'];
 const ANSWERS = ['true', 'false', 'unknown'];
 
-/** Makes the series of Pods and their containers. */
+/** Emits the series of a Pod and its containers. */
 function emitPod(pod: Pod, emit: EmitSample): void {
   const { metadata, spec, status } = pod;
   const labels = { namespace: metadata.namespace ?? '', pod: metadata.name ?? '', uid: metadata.uid ?? '' };
@@ -96,7 +97,7 @@ function emitContainer(
   emit(`${prefix}_status_last_terminated_exitcode`, labels, lastState?.terminated?.exitCode);
 }
 
-/** The functions that make series of objects, by the name of the resource. */
+/** The functions that emit an object's series, keyed by resource name. */
 const EMITTERS: Readonly<Record<string, (object: never, emit: EmitSample) => void>> = {
   pods: emitPod,
   nodes: cluster.emitNode,
@@ -128,18 +129,21 @@ export interface ObjectChange {
   object?: KubeObject;
 }
 
-/** The most series of objects. It leaves room in the store for other series, and keeps the process within its heap. */
+/**
+ * The maximum number of kube-state series. It leaves space in the store for other series, and keeps the process within
+ * its heap.
+ */
 export const STATE_SERIES_MAX = 80_000;
 
 interface Kept extends Sample {
-  /** A series that was never stored needs no end. */
+  /** Whether the series was ever stored. If not, it needs no staleness marker. */
   isStored: boolean;
 }
 
 export class KubeState {
   readonly #common: Labels;
   readonly #seriesMax: number;
-  /** For each rank, the series of its objects. An object has all of its series or none. */
+  /** The series of each object, grouped by priority rank. An object has either all of its series or none. */
   readonly #ranks = Array.from({ length: RANKS }, () => new Map<string, Map<string, Kept>>());
   #series = 0;
   /** Objects that did not fit, with the number of their series. */
@@ -147,7 +151,10 @@ export class KubeState {
   #omittedSeries = 0;
   #ended: Sample[] = [];
 
-  /** `metadata` gets all possible series at once, so that queries for their types need not wait for the first object. */
+  /**
+   * `metadata` is called for all possible metrics at once, so that queries for their types need not wait for the first
+   * object.
+   */
   constructor(
     common: Labels,
     metadata: (name: string, about: Partial<Metadata>) => void = () => undefined,
@@ -183,7 +190,7 @@ export class KubeState {
     for (const [text, sample] of before ?? []) if (!now.has(text)) this.#end(sample);
   }
 
-  /** Names the objects that have no series because of the limit; undefined if all have theirs. */
+  /** Describes the objects whose series were omitted because of the limit. Returns undefined if there are none. */
   omitted(): string | undefined {
     if (this.#omitted.size === 0) return undefined;
     const counts = new Map<string, number>();
@@ -201,8 +208,8 @@ export class KubeState {
   }
 
   /**
-   * Forgets all objects without marking their series stale: another node stores them from now on, or this one gets them all
-   * again.
+   * Discards all objects without marking their series stale. Either another node stores them from now on, or this node
+   * receives them all again.
    */
   clear(): void {
     for (const objects of this.#ranks) objects.clear();
@@ -212,7 +219,10 @@ export class KubeState {
     this.#ended = [];
   }
 
-  /** The samples to store now: the ends of series since the last call, and the present state, the most important first. */
+  /**
+   * Yields the samples to store now: staleness markers for series that ended since the last call, then the current
+   * state, most important first.
+   */
   *samples(): Generator<Sample> {
     yield* this.#ended;
     this.#ended = [];
@@ -224,7 +234,7 @@ export class KubeState {
         }
   }
 
-  /** Returns the series that the object had. */
+  /** Removes an object and returns the series that it had. */
   #remove(name: string): Map<string, Kept> | undefined {
     this.#omittedSeries -= this.#omitted.get(name) ?? 0;
     this.#omitted.delete(name);
@@ -269,7 +279,7 @@ const OF_CONTAINERS = `info resource_limits resource_requests state_started stat
     status_last_terminated_reason status_ready status_restarts_total status_running status_terminated status_terminated_reason
     status_waiting status_waiting_reason`;
 
-/** The kinds as the names of series have them; beside each is its name for users, and the fields that it has. */
+/** For each kind as spelled in metric names: its display name and its metric suffixes. */
 const KINDS: Readonly<Record<string, readonly [called: string, fields: string]>> = {
   configmap: ['ConfigMap', 'created info metadata_resource_version'],
   cronjob: ['CronJob', `${ALL} info spec_suspend status_active status_last_schedule_time status_last_successful_time`],
@@ -315,7 +325,7 @@ const KINDS: Readonly<Record<string, readonly [called: string, fields: string]>>
     'ReplicaSet',
     `${ALL} owner spec_replicas status_observed_generation status_ready_replicas status_replicas`,
   ],
-  // The first one has the name of the kind alone.
+  // The empty first suffix yields the metric that is named after the kind alone.
   resourcequota: ['ResourceQuota', ' created'],
   secret: ['Secret', 'created info metadata_resource_version owner type'],
   service: ['Service', 'created deletion_timestamp info spec_external_ip spec_type status_load_balancer_ingress'],
@@ -327,7 +337,7 @@ const KINDS: Readonly<Record<string, readonly [called: string, fields: string]>>
   storageclass: ['StorageClass', 'created info'],
 };
 
-/** The kind stands in place of `%`. */
+/** The help text for each metric suffix. `%` is replaced by the kind. */
 const FIELDS: Readonly<Record<string, string>> = {
   '': 'Limits and use of each resource of a %',
   access_mode: 'The ways in which a % may be mounted',
@@ -415,12 +425,13 @@ const FIELDS: Readonly<Record<string, string>> = {
   type: 'The type of a %',
 };
 
-/** Tells the types and the help texts of all series that kube-state can make. */
+/** Reports the type and help text of every metric that kube-state can emit. */
 function explainAll(emit: (name: string, about: Partial<Metadata>) => void): void {
   for (const [kind, [called, fields]] of Object.entries(KINDS))
     for (const field of fields.split(/\s+/)) {
       const name = field === '' ? `kube_${kind}` : `kube_${kind}_${field}`;
-      // In OpenMetrics kube-state-metrics has types of its own for facts and states; as text, and in Prometheus' functions, they are gauges.
+      // In OpenMetrics, kube-state-metrics uses special types for info and state metrics. In the text format and in
+      // Prometheus' functions they are gauges.
       const type = name.endsWith('_total') ? 'counter' : 'gauge';
       emit(name, { type, help: FIELDS[field]!.replace('%', called) });
     }

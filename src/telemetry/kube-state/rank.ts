@@ -1,14 +1,17 @@
-/** Which objects keep their series when not all fit: those that alerts are about. */
+/** Ranks objects to decide which keep their series when not all fit. Objects that alerts depend on come first. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
 export const RANKS = 4;
 /** Kinds of which a cluster has many, and that few alerts read. */
 const NUMEROUS = new Set(['replicasets', 'configmaps', 'secrets']);
-/** Every container waits for these reasons when it starts. */
+/** The waiting reasons that every container has during a normal start. */
 const STARTING = new Set(['ContainerCreating', 'PodInitializing']);
 
-/** 0 is the most important: Nodes, then workloads and other objects, then Pods in trouble, then the rest. */
+/**
+ * Returns an object's rank, where 0 is the most important: Nodes, then workloads and other objects, then unhealthy
+ * Pods, then the rest.
+ */
 export function rankOf(resource: string, object: KubeObject): number {
   if (resource === 'nodes') return 0;
   if (resource === 'pods') return isInTrouble(object as Pod) ? 2 : 3;

@@ -1,5 +1,5 @@
 /**
- * Helpers that the functions for single kinds share.
+ * Helpers shared by the per-kind emit functions.
  * Source of all names and labels: kube-state-metrics 2.16, docs/metrics.
  */
 import type { ObjectMeta } from '#src/api/object.ts';
@@ -14,7 +14,7 @@ export const secondsOf = (time: string | undefined): number | undefined =>
 
 export const isTrue = (flag: boolean | undefined): number => (flag === true ? 1 : 0);
 
-/** Adds one series for each state, of which one is 1. */
+/** Adds one series for each possible state. The series of the current state has the value 1. */
 export function emitStates(
   emit: EmitSample,
   name: string,
@@ -65,7 +65,10 @@ export function emitOwners(
     emit(name, { ...labels, owner_kind: kind, owner_name: owner, owner_is_controller: String(controller === true) }, 1);
 }
 
-/** The version increases with each change, so `changes()` of it counts how often an object changed. */
+/**
+ * Emits the resourceVersion. It increases with each change, so PromQL's `changes()` on it counts how often an object
+ * changed.
+ */
 export const emitVersion = (emit: EmitSample, kind: string, labels: Labels, { resourceVersion }: ObjectMeta): void =>
   emit(
     `${kind}_metadata_resource_version`,

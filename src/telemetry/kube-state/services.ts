@@ -1,4 +1,4 @@
-/** Makes the series of Services, Ingresses and NetworkPolicies. */
+/** Emits the series of Services, Ingresses and NetworkPolicies. */
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { secondsOf, emitVersion, type EmitSample } from './samples.ts';
@@ -25,7 +25,7 @@ export function emitService({ metadata, spec = {}, status }: Service, emit: Emit
     emit('kube_service_status_load_balancer_ingress', { ...labels, ip, hostname }, 1);
 }
 
-/** The older way to name the class, which wins. */
+/** The legacy annotation for the Ingress class, which takes precedence over `ingressClassName`. */
 export const INGRESS_CLASS = 'kubernetes.io/ingress.class';
 
 export function emitIngress({ metadata, spec }: Ingress, emit: EmitSample): void {

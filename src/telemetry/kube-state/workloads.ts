@@ -1,4 +1,4 @@
-/** Makes the series of workloads, HorizontalPodAutoscalers and PodDisruptionBudgets. */
+/** Emits the series of workloads, HorizontalPodAutoscalers and PodDisruptionBudgets. */
 import type { CronJob, Job } from '#src/api/objects/jobs.ts';
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
 import type { DaemonSet, Deployment, ReplicaSet, StatefulSet } from '#src/api/objects/workloads.ts';

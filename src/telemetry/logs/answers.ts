@@ -1,4 +1,4 @@
-/** Answers questions about the history: a search, and the lines that came after it. */
+/** Handles requests for stored logs: a search, and following the lines that arrive after it. */
 import {
   type Cursor,
   type FollowQuestion,
@@ -13,20 +13,22 @@ import { matchOf } from './store/line-match.ts';
 import { linesFrom } from './store/ranges.ts';
 import { searchHistory } from './store/search.ts';
 
-/** The most lines in one answer to a client that follows the logs; it asks again at once. */
+/**
+ * The maximum number of lines in one response to a client that follows the logs. The client requests the rest at once.
+ */
 const FOLLOWED_MAX = 5000;
 
-/** Answers a search. Faults: LOGS_PATTERN, errors of SQLite. */
+/** Handles a log search. Faults: LOGS_PATTERN, SQLite errors. */
 export async function answerSearch(history: History, question: SearchQuestion): Promise<LogAnswer> {
   const cursor: Cursor = {};
   for (const { id, next } of history.sources.values()) cursor[id] = next;
   const found = await searchHistory(history, { ...question, isSought: runFilter(question) });
-  // Lines that came during the search are left out, since the cursor brings them again.
+  // Lines that arrived during the search are omitted, because following from the cursor will deliver them.
   const lines = found.lines.filter(({ source, number }) => number < (cursor[source] ?? Infinity));
   return { ...answerOf(lines, found.runs), isCut: found.isCut, cursor };
 }
 
-/** Answers with the lines after a cursor. Faults: those of answerSearch. */
+/** Returns the lines after a cursor. Faults: those of `answerSearch`. */
 export function answerFollow(history: History, nodeName: string, question: FollowQuestion): LogAnswer {
   const before = question.cursors[nodeName];
   const isSought = runFilter(question);

@@ -1,6 +1,6 @@
 /**
- * Polls the output of containers into the history. A failure only loses lines of the history: space is freed on a full disk,
- * and a damaged history is started over.
+ * Polls container output into the log history. A failure loses only log lines: on a full disk space is freed, and a
+ * damaged history is started afresh.
  */
 import { statfsSync } from 'node:fs';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -12,7 +12,7 @@ import type { History } from './store/history.ts';
 import { troubleOf } from './store/segment.ts';
 
 const LOOK_MS = 1000;
-/** The time that new lines wait in memory. After a crash they are read again. */
+/** How long new lines are buffered in memory. After a crash they are read again. */
 const WRITE_MS = 5000;
 const TIDY_MS = 60_000;
 /** The pause after a failure, as when the disk is full. */
@@ -27,17 +27,17 @@ interface KeeperOptions {
   directory: string;
   clock: Clock;
   log: Log;
-  /** Opens the history and what reads into it. Faults: errors of SQLite. */
+  /** Opens the history and the reader that fills it. Faults: SQLite errors. */
   open: () => { history: History; containers: Containers };
-  /** Called when the history has been opened, also again. */
+  /** Called each time the history has been opened or reopened. */
   opened: (history: History) => void;
-  /** Whether it is known which lines are left out; nothing is read before. */
+  /** Whether the rules for excluding lines are known. Nothing is read until they are. */
   isReady: () => boolean;
 }
 
 export class Keeper {
   readonly #options: KeeperOptions;
-  /** Undefined before the first look, and after damage that the next look repairs. */
+  /** The open history and its reader. Undefined before the first poll, and after damage that the next poll repairs. */
   #open: { history: History; containers: Containers } | undefined;
   readonly #loop: Loop;
   #writtenMs: number;
@@ -62,12 +62,12 @@ export class Keeper {
     });
   }
 
-  /** Begins to look, at once. */
+  /** Starts polling immediately. */
   start(): void {
     this.#loop.start(0);
   }
 
-  /** Faults: LOGS_CLOSED while the history cannot be opened. */
+  /** The open log history. Faults: LOGS_CLOSED while it cannot be opened. */
   get history(): History {
     if (this.#open !== undefined) return this.#open.history;
     const why = 'the history of logs cannot be opened at the moment; the log of the node says why';
@@ -86,7 +86,7 @@ export class Keeper {
     const hasMore = await this.#work();
     if (this.#hasReported) this.#options.log.info('the output of containers is kept again');
     this.#hasReported = false;
-    // A container that writes without a pause is read without one.
+    // A container that writes continuously is read without a pause.
     if (hasMore) return 0;
   }
 
@@ -97,7 +97,7 @@ export class Keeper {
     this.#recover(error);
   }
 
-  /** Returns whether there is more to read. */
+  /** Runs one poll, and returns whether there is more to read. */
   async #work(): Promise<boolean> {
     const { clock, directory, isReady } = this.#options;
     const { history, containers } = this.#opened();
@@ -142,7 +142,7 @@ export class Keeper {
     }
   }
 
-  /** Writes the waiting lines. */
+  /** Stops polling and writes the buffered lines. */
   close(): void {
     this.#loop.stop();
     this.#open?.containers.close();

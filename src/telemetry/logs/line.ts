@@ -1,6 +1,6 @@
 /** The types of a line that a container wrote, and of the container's run. */
 
-/** Times are microseconds since 1970, which a number holds exactly. */
+/** A time in microseconds since 1970, which a JavaScript number represents exactly. */
 export type Micros = number;
 
 export type Stream = 'stdout' | 'stderr';
@@ -11,7 +11,7 @@ export interface Line {
   text: string;
 }
 
-/** One run of a container; the next one after a restart has another attempt. */
+/** One run of a container. Each restart begins a new run with a different `attempt`. */
 export interface ContainerRun {
   namespace: string;
   pod: string;
@@ -20,7 +20,7 @@ export interface ContainerRun {
   attempt: number;
 }
 
-/** A line of the history, as searches and senders get it. */
+/** A stored log line, as searches and senders receive it. */
 export interface FoundLine extends Line {
   /** The number of the line in its run, counted from 0 without gaps. */
   number: number;
@@ -28,14 +28,14 @@ export interface FoundLine extends Line {
   source: number;
 }
 
-/** The most characters of one line; longer lines are cut, with a mark. */
+/** The maximum number of characters in a line. Longer lines are truncated and marked. */
 export const LINE_CHARS_MAX = 256 * 1024;
 
-/** The mark in place of the text that was cut. */
+/** Returns the marker that replaces truncated text. */
 export const cutMark = (leftOut: number): string => ` … (${leftOut} more bytes were left out)`;
 
 export interface ReceivedEvent {
-  /** The name that the sender gives to its lines. */
+  /** The Fluentd tag: the name that the sender gives to its lines. */
   tag: string;
   /** The time of the event; 0 when it is unknown. */
   atMs: number;

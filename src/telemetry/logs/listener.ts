@@ -1,6 +1,6 @@
 /**
- * Keeps a port open as the settings ask for it: there is one server at a time, however quickly the settings change, and a port that another
- * program holds is tried again.
+ * Keeps a port open as the settings require. There is only one server at a time, however quickly the settings change,
+ * and a port that another program occupies is retried.
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -11,16 +11,19 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 export const RETRY_MS = 5000;
 
 export interface Listener<T> {
-  /** Listens as `wanted` says from now on, or no longer without it. A server that already does so stays, with its connections. */
+  /**
+   * Listens with the settings `wanted` from now on, or stops if they are undefined. A server that already has these
+   * settings keeps running with its connections.
+   */
   use(wanted: T | undefined): void;
 }
 
 export function createListener<T extends { port: number }>(options: {
   clock: Clock;
   log: Log;
-  /** The subject of the log's lines, such as 'spans'. */
+  /** What the listener receives, such as 'spans', for use in log messages. */
   what: string;
-  /** Opens the port. Faults: those of listening. */
+  /** Opens the port. Faults: the errors of listening on it. */
   listen: (wanted: T) => Promise<{ close: () => void }>;
 }): Listener<T> {
   const { clock, log, what, listen } = options;

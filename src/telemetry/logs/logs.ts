@@ -1,9 +1,10 @@
 /**
- * The output of this node's containers, kept on disk beyond their Pods, searched from any node, and sent on.
- * Owns: the folder of the history; the receivers and senders that the settings name.
+ * Stores the output of this node's containers on disk beyond the lifetime of their Pods, makes it searchable from any
+ * node, and forwards it.
+ * Owns: the directory of the log history; the receivers and senders that the settings name.
  * Imports: std, the telemetry process, Node.
- * Never: the API, the engines; the node sends what it knows about its Pods.
- * Read next: files/containers.ts (reading), store/state.ts (keeping).
+ * Never: the API, the container engines; the node supplies the information about its Pods.
+ * Read next: files/containers.ts (reading), store/history.ts (storing).
  */
 import { join } from 'node:path';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -48,7 +49,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   const limits = { bytesMax: settings.maxSizeMb * 1024 * 1024, ageMsMax: settings.maxAgeHours * 3_600_000 };
   const nowMs = (): number => clock.wallMs();
   const readClock = watchClock(clock);
-  /** The settings. Without them nothing is read, since it is not known which lines must be left out. */
+  /** The log settings. Nothing is read without them, because they define which lines must be excluded. */
   let set: { settings: LogSettings; secrets: Secrets } | undefined;
   let senders = new Map<string, Sender>();
   const podAt = createPodAt(options, 'logs.sender');
@@ -76,7 +77,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
     open() {
       const history = openHistory({ directory, limits, now: readClock, log });
       const containers = createContainers({
-        // The logs are beside the folder of this process: both are in the node's data directory.
+        // The log directory is next to this process's directory. Both are in the node's data directory.
         directory: options.logs ?? join(directory, '..', '..', 'logs'),
         history,
         nowMs,
@@ -90,7 +91,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
     },
   });
 
-  /** The expressions for lines that are left out of the logs of all Pods. */
+  /** Returns the regular expressions for lines that are excluded from the logs of all Pods. */
   const leaveOut = (): string => (set?.settings.leaveOut ?? []).join('\n');
 
   function keep(events: readonly ReceivedEvent[], protocol: Received['protocol'], pod: PodFacts): void {
@@ -142,7 +143,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
     questions: {
       'logs.search': (body) => answerSearch(keeper.history, body as SearchQuestion),
       'logs.follow': (body) => answerFollow(keeper.history, options.nodeName, body as FollowQuestion),
-      /** Keeps records that another part of this process has received. */
+      /** Stores log records that another subsystem of this process has received. */
       'logs.keep'(body) {
         const { records, pod } = body as { records: LogRecord[]; pod: PodFacts };
         keep(records.map(eventOf), 'otlp', pod);
@@ -163,7 +164,10 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   };
 }
 
-/** Stands for a machine outside of the cluster: its lines are for users who may read the logs of kube-system. */
+/**
+ * Returns a placeholder Pod for a sender outside the cluster. Its lines are visible to users who may read the logs of
+ * kube-system.
+ */
 const strangerAt = (address: string): PodFacts => ({
   uid: `address-${address}`,
   namespace: 'kube-system',

@@ -1,15 +1,18 @@
-/** Finds the Pod behind an address, on whatever node it runs. */
+/** Finds the Pod that has a given IP address, on whichever node it runs. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import type { PartOptions } from '#src/telemetry/telemetry.ts';
 import { ASK_MS_MAX } from './settings-watch.ts';
 
-/** The time that an answer is kept, since another Pod may get the address. */
+/** How long a result is cached. It must expire because another Pod may get the address. */
 const KEPT_MS = 10_000;
 const POD_FACTS_BYTES = 2048;
 
-/** Creates the search. Every process that has this function's part answers the question. */
+/**
+ * Creates the lookup. `question` names the request that is sent to the other nodes, whose matching subsystem handles
+ * it.
+ */
 export function createPodAt(
   { askNode, askOthers, clock }: { askNode: PartOptions['askNode']; askOthers: PartOptions['askOthers']; clock: Clock },
   question: string,

@@ -1,4 +1,7 @@
-/** Turns events from elsewhere into lines of the history, as if a container of that Pod had written them. */
+/**
+ * Stores log events received over the network as lines of the history, as if a container of the sending Pod had written
+ * them.
+ */
 import type { LogRecord } from '#src/telemetry/otlp/records.ts';
 import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import { sieveOf } from './files/leave-out.ts';
@@ -7,35 +10,37 @@ import type { History } from './store/history.ts';
 
 const TEXT_FIELDS = ['message', 'log', 'msg', 'MESSAGE'];
 
-/** The most characters of a sender's name; the rest is cut. */
+/** The maximum length of a sender's tag. Longer tags are truncated. */
 const TAG_CHARS_MAX = 200;
 
-/** The clocks of senders may differ by this. */
+/** How far a sender's clock may be ahead. */
 const AHEAD_MS_MAX = 86_400_000;
 
 export interface Received {
-  /** The protocol by which the events came. */
+  /** The protocol over which the events arrived. */
   protocol: 'forward' | 'otlp';
   pod: PodFacts;
   leaveOut: string;
   nowMs: number;
 }
 
-/** Keeps the events. Faults: errors of SQLite; then the sender tries again. */
+/** Stores the events. Faults: SQLite errors, after which the sender retries. */
 export function keepReceived(
   history: History,
   events: readonly ReceivedEvent[],
   { protocol, pod, leaveOut, nowMs }: Received,
 ): void {
-  // What a full disk did not take waits in memory: the same events, which the sender repeats, must not be added again and again.
+  // Flush first. Lines that did not fit on a full disk are still in memory, and the sender's retries must not add the
+  // same events again and again.
   history.flush();
   const sieve = sieveOf(leaveOut);
   for (const [tag, own] of Map.groupBy(events, (event) => event.tag.slice(0, TAG_CHARS_MAX))) {
-    // No container has such a name, so the name shows where the lines come from.
+    // A real container cannot have such a name, so the name shows where the lines came from.
     const place = { namespace: pod.namespace, pod: pod.name, podUid: pod.uid };
     const run = { ...place, container: `${protocol}:${tag}`, attempt: 0 };
     const lines = own.map(({ atMs, record, isError = false }): Line => ({
-      // A time in a wrong unit, or none at all, is no time. The history could not even read some of them again.
+      // A missing timestamp, or one in the wrong unit, is replaced by the current time. The history could not even read
+      // some such values back.
       atUs: Math.round((atMs > 0 && atMs <= nowMs + AHEAD_MS_MAX ? atMs : nowMs) * 1000),
       stream: isError ? 'stderr' : 'stdout',
       text: textOf(record),
@@ -47,7 +52,7 @@ export function keepReceived(
   history.flush();
 }
 
-/** Turns a record of OpenTelemetry into an event of its service. */
+/** Converts an OpenTelemetry log record into an event that is tagged with its service. */
 export function eventOf({ service, atUs, severity, isError, body, attributes }: LogRecord): ReceivedEvent {
   const message = typeof body === 'string' ? body : JSON.stringify(body);
   const others = { ...(severity !== '' && { severity }), ...attributes };
@@ -59,7 +64,7 @@ function cut(line: Line): Line {
   return rest === '' ? line : { ...line, text: line.text.slice(0, LINE_CHARS_MAX) + cutMark(Buffer.byteLength(rest)) };
 }
 
-/** The text of a line: the message, and the other fields as JSON behind it. */
+/** Formats a record as a line: the message, followed by the other fields as JSON. */
 function textOf(record: Record<string, unknown>): string {
   const field = TEXT_FIELDS.find((name) => typeof record[name] === 'string');
   const { [field ?? '']: message, ...rest } = record;

@@ -1,4 +1,4 @@
-/** Follows the settings of logs and traces. A mistake is reported once, and the settings before it stay in use. */
+/** Polls the log and trace settings. An error in them is reported once, and the previous settings stay in use. */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -59,7 +59,8 @@ export function watchSettings(options: {
     failed(error) {
       const why = messageOf(error);
       const until = used === '' ? '; until it is right, no output is read' : '';
-      // A missing leader is no mistake in the settings, and its message keeps changing.
+      // Failures to get a response, such as a missing leader, are compared as one case, because they are not settings
+      // errors and their message keeps changing.
       const what = isAnswered ? why : 'no answer';
       if (what === lastSent) log.debug('the settings of logs are asked for again', { why });
       else if (isAnswered) log.warn(`the settings of logs are not used${until}`, { why });

@@ -1,4 +1,4 @@
-/** The settings of logs that users make (docs/metrics.md). Without them nothing is sent anywhere, and no port is opened. */
+/** The user-defined log settings (docs/metrics.md). Without them nothing is forwarded, and no port is opened. */
 import { parse } from 'yaml';
 import {
   type Check,
@@ -21,10 +21,10 @@ import {
 
 interface Common {
   name?: string;
-  /** The namespaces whose lines are sent; without it, all. */
+  /** The namespaces whose lines are sent. If absent, all are sent. */
   namespaces?: string[];
   headers?: Record<string, Hidden>;
-  /** PEM of what alone is trusted there; without it, the authorities of the machine. */
+  /** The only CA certificates to trust for this destination, as PEM. If absent, the host's CAs are trusted. */
   ca?: Hidden;
 }
 
@@ -104,7 +104,7 @@ export function parseLogSettings(text: string): LogSettings {
   return value;
 }
 
-/** The name by which a destination is known after restarts. */
+/** Returns the name that identifies a destination across restarts. */
 export const nameOf = (send: SendSettings): string =>
   send.name ??
   Object.entries(send)
@@ -114,6 +114,9 @@ export const nameOf = (send: SendSettings): string =>
 
 export type Secrets = Record<string, Record<string, string>>;
 
-/** The value itself, or that of its Secret. @throws Error that names a missing Secret or key. */
+/**
+ * Returns a setting's literal value, or the value of the Secret that it refers to. @throws Error that names a missing
+ * Secret or key.
+ */
 export const revealed = (value: Hidden, secrets: Secrets): string =>
   textOf(withSecrets(value, (name, key) => secrets[name]?.[key]));

@@ -23,16 +23,19 @@ interface Posted extends Common {
   access?: ScrapeAccess;
 }
 
-/** The texts are templates of Alertmanager. */
+/** A receiver of alert notifications. Its text fields are Alertmanager templates. */
 export type Destination =
-  | (Posted & { type: 'webhook'; /** 0 means all. */ alertsMax: number })
+  | (Posted & {
+      type: 'webhook';
+      /** The maximum number of alerts in a notification. 0 means no limit. */ alertsMax: number;
+    })
   | (Posted & { type: 'slack'; fields: Readonly<Record<string, string | boolean>>; extra: readonly SlackField[] })
   | (Posted & { type: 'pagerduty'; routingKey: string; fields: Readonly<Record<string, string>>; details: Labels })
   | (Common & {
       type: 'email';
       to: string;
       from: string;
-      /** HOST:PORT. */
+      /** The SMTP server, as HOST:PORT. */
       server: string;
       address?: string;
       user?: string;

@@ -10,13 +10,20 @@ export const REPEAT_MS = 4 * 3_600_000;
 /** The alerts of one receiver's last notification, by alert key. */
 export type NotificationLog = Map<
   string,
-  { activeAtMs: number; reportedMs: number; /** Its end was told, too. */ isOver?: true }
+  {
+    activeAtMs: number;
+    reportedMs: number;
+    /** True if the receiver was also notified that the alert resolved. */ isOver?: true;
+  }
 >;
 
 export const isFor = (match: Labels | undefined, { labels }: Alert): boolean =>
   Object.entries(match ?? {}).every(([name, value]) => labels[name] === value);
 
-/** Makes the next message; undefined when there is no news. `notified` is not changed, since only a message that has arrived counts. */
+/**
+ * Builds the next message, or returns undefined if there is nothing new. `notified` is not modified, because only a
+ * delivered message counts.
+ */
 export function messageFor(
   alerts: readonly Alert[],
   notified: NotificationLog,

@@ -1,5 +1,5 @@
 /**
- * Writes alerts in the forms that other programs and users read.
+ * Formats alerts for other programs and for users.
  * Sources: Alertmanager 0.34, api/v2 and notify/webhook.
  */
 import { createHash } from 'node:crypto';
@@ -18,7 +18,7 @@ export interface Notice {
   externalUrl: string;
   receiver: string;
   groupLabels: Labels;
-  /** Names the group for receivers: the same for its beginning and its end. */
+  /** Identifies the group to receivers. It is the same in the firing and the resolved notification. */
   groupKey: string;
 }
 
@@ -28,7 +28,7 @@ const timeOf = (ms: number | undefined): string => (ms === undefined ? NEVER : n
 const fingerprint = (labels: Labels): string =>
   createHash('sha256').update(alertKey(labels)).digest('hex').slice(0, 16);
 
-/** Writes an alert for POST /api/v2/alerts. Without news, it counts as resolved after `goodForMs`. */
+/** Formats an alert for POST /api/v2/alerts. Unless it is sent again, it counts as resolved after `goodForMs`. */
 export const managerAlert = (
   alert: Alert,
   external: Labels,
@@ -80,7 +80,7 @@ export function mailOf({ firing, resolved }: Message, external: Labels): { subje
   const part = (title: string, alerts: readonly Alert[]): string[] =>
     alerts.length === 0 ? [] : [`${title}:`, '', ...alerts.map((alert) => paragraph(alert))];
   return {
-    // A line break would begin another header.
+    // A line break in the subject would start another mail header.
     subject: `[${state}${where}] ${shown}`.replaceAll(/[\r\n]+/g, ' ').slice(0, 200),
     text: [...part('Firing', firing), ...part('Resolved', resolved)].join('\n'),
   };

@@ -1,5 +1,5 @@
 /**
- * Sends alerts to receivers: webhooks, mail and Alertmanagers. Only those in the settings are notified.
+ * Sends alerts to the webhook, mail and Alertmanager receivers that the settings name.
  * Read next: forms.ts (the payloads).
  */
 import { Backoff } from '#src/base/backoff.ts';
@@ -36,8 +36,8 @@ const NOT_DELIVERED: ExpiringProblemKind = {
 };
 const TIMEOUT_MS = 15_000;
 /**
- * The interval at which alerts are resent to an Alertmanager, whether rules are evaluated or not. After four intervals
- * without one, it considers an alert resolved.
+ * The interval at which alerts are resent to an Alertmanager, whether or not rules are evaluated. After four intervals
+ * without a resend, the Alertmanager considers an alert resolved.
  */
 const RESEND_MS = 60_000;
 const GOOD_FOR_INTERVALS = 4;
@@ -45,9 +45,9 @@ const ALERTS_A_REQUEST = 256;
 
 export interface Notifier {
   use(receivers: readonly Receiver[], externalLabels: Labels): void;
-  /** Takes all alerts that fire or have ended, and tells the receivers what is new. */
+  /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   look(alerts: readonly Alert[]): void;
-  /** A receiver counts as failing only while there is something to send to it. */
+  /** Returns the state of each receiver. A receiver counts as failing only while there is something to send to it. */
   states(): ReceiverState[];
   stop(): void;
 }
@@ -58,7 +58,7 @@ interface Post {
   receiver: Receiver;
   notified: NotificationLog;
   timer: Timer | undefined;
-  /** Only one message is sent at a time. */
+  /** True while a message is in flight. Only one is sent at a time. */
   isSending: boolean;
   readonly backoff: Backoff;
   sentMs: number;
@@ -121,7 +121,10 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
     await postJson(receiver.webhook, receiver, body);
   }
 
-  /** Tells an Alertmanager all alerts, at once when there is news, and again each minute: it decides by itself what is new. */
+  /**
+   * Sends all alerts to an Alertmanager, immediately after a change and again every minute. The Alertmanager decides
+   * for itself what is new.
+   */
   async function notifyAlertmanager(post: Post, receiver: Alertmanager): Promise<void> {
     post.timer?.cancel();
     post.timer = undefined;
@@ -147,7 +150,7 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
         await postJson(url, receiver, JSON.stringify(all.slice(at, at + ALERTS_A_REQUEST)));
       Object.assign(post, { sentMs: nowMs, news, sent: post.sent + all.length, isFailing: false });
       log.problems.ended(NOT_DELIVERED, nameOf(receiver));
-      // There may be news by now.
+      // The alerts may have changed while sending.
       again(0);
     } catch (error) {
       Object.assign(post, { sentMs: 0, isFailing: true });

@@ -3,17 +3,17 @@ import { sendRequest } from '#src/drivers/egress/egress.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import { type ServerTrust, textOf } from '#src/telemetry/settings-object.ts';
 
-/** The most bytes of an answer that are kept for the message about it. */
+/** The maximum number of bytes of a response body that are kept for the error message. */
 const SAID_BYTES_MAX = 1000;
 
 export interface Answer {
   status: number;
-  /** The beginning of the answer's body. */
+  /** The start of the response body. */
   said: string;
   retryAfterMs?: number;
 }
 
-/** Sends a POST request. @throws Error when there is no answer. */
+/** Sends a POST request. @throws Error if there is no response. */
 export function post(
   url: string,
   {

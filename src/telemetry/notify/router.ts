@@ -1,6 +1,7 @@
 /**
- * Notifies the receivers of AlertmanagerConfigs. A route's alerts are sent in groups, each with its own notification log.
- * Read next: routing.ts (who), notify.ts (when), destinations.ts (how).
+ * Notifies the receivers of AlertmanagerConfigs. A route's alerts are sent in groups, each with its own notification
+ * log.
+ * Read next: routing.ts (which receivers), due.ts (when to notify), destinations.ts (how to deliver).
  */
 import { Backoff } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -32,12 +33,12 @@ const NOT_DELIVERED: ExpiringProblemKind = {
   effect: 'Alerts do not reach that receiver.',
   expiresMs: 2 * RETRY_MS_MAX,
 };
-/** The limit of groups over all routes; further ones are not sent. */
+/** The maximum number of alert groups across all routes. Further groups are not sent. */
 const GROUPS_MAX = 5000;
 
 export interface Router {
   use(routings: readonly Routing[], about: { external: Labels; externalUrl: string }): void;
-  /** Takes all alerts that fire or have ended, and tells the receivers what is new. */
+  /** Accepts all firing and resolved alerts, and notifies the receivers of changes. */
   look(alerts: readonly Alert[]): void;
   states(): ReceiverState[];
   stop(): void;
@@ -55,12 +56,12 @@ interface Group {
   timer: Timer | undefined;
   isSending: boolean;
   readonly backoff: Backoff;
-  /** When it was last sent. */
+  /** The time of the group's last notification. */
   sentMs: number | undefined;
   isFailing: boolean;
 }
 
-/** Routes and receivers as texts, for the keys of groups. */
+/** A cache of serialized routes and receivers, used in group keys. */
 const texts = new WeakMap<object, string>();
 
 function textOf(value: Route | Destination): string {
@@ -80,7 +81,7 @@ export function createRouter(options: {
   let about = { external: {} as Labels, externalUrl: '' };
   let groups = new Map<string, Group>();
   let hasWarned = false;
-  /** The alerts that each receiver has taken. */
+  /** The number of alerts that each receiver has accepted. */
   const sent = new Map<string, number>();
   const nameOf = ({ routing, route, to }: Group): string => `${routing.name}/${route.receiver} (${to.type})`;
 
@@ -128,7 +129,7 @@ export function createRouter(options: {
     const { alerts, notified, route, routing, to, labels } = group;
     const nowMs = clock.wallMs();
     const message = messageFor(alerts, notified, nowMs, route.repeatMs);
-    // What is not sent now counts as new later.
+    // Alerts that are muted now still count as new later.
     if (message === undefined || isMuted(group, nowMs)) return;
     const shown = to.sendResolved ? message : { ...message, resolved: [] };
     group.isSending = true;
@@ -190,7 +191,8 @@ export function createRouter(options: {
         }
       for (const [key, group] of groups) {
         if (next.has(key)) continue;
-        // Its alerts may be inhibited for a while, so what was sent is remembered until they are gone.
+        // The group's alerts may be inhibited only temporarily, so its notification log is kept until they no longer
+        // exist.
         group.alerts = [];
         const isLeft = alerts.some(({ labels }) => group.notified.has(alertKey(labels)));
         if (isLeft && routings.some(({ name }) => name === group.routing.name)) next.set(key, group);

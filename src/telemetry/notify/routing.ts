@@ -1,6 +1,6 @@
 /**
- * Which receivers of AlertmanagerConfigs get an alert: routes, inhibitions and time intervals. Pure. Sources: Alertmanager
- * 0.34, dispatch/route.go and inhibit; prometheus-operator 0.93, AlertmanagerConfig.
+ * Decides which receivers of AlertmanagerConfigs get an alert, using routes, inhibitions and time intervals. Pure.
+ * Sources: Alertmanager 0.34, dispatch/route.go and inhibit; prometheus-operator 0.93, AlertmanagerConfig.
  * Read next: router.ts (the notification log).
  */
 import { compileRegexp, type Regexp } from '#src/base/re2.ts';
@@ -15,7 +15,7 @@ export interface LabelTest {
   value: string;
 }
 
-/** One route with all that it inherits filled in. */
+/** A route, with all inherited fields filled in. */
 export interface Route {
   matchers: readonly LabelTest[];
   receiver: string;
@@ -24,7 +24,7 @@ export interface Route {
   groupWaitMs: number;
   groupIntervalMs: number;
   repeatMs: number;
-  /** True when the routes after it get the alert, too. */
+  /** Alertmanager's `continue`: if true, the following sibling routes also get the alert. */
   goesOn: boolean;
   routes: readonly Route[];
   muteTimes: readonly string[];
@@ -37,11 +37,11 @@ export interface Inhibition {
   equal: readonly string[];
 }
 
-/** One AlertmanagerConfig. */
+/** The routing configuration of one AlertmanagerConfig. */
 export interface Routing {
-  /** NAMESPACE/NAME. */
+  /** The AlertmanagerConfig, as NAMESPACE/NAME. */
   name: string;
-  /** The namespace whose alerts it receives; if absent, it receives all. */
+  /** The namespace whose alerts this config receives. If absent, it receives all alerts. */
   namespace?: string;
   route: Route;
   receivers: Readonly<Record<string, readonly Destination[]>>;
@@ -49,7 +49,7 @@ export interface Routing {
   times: Readonly<Record<string, readonly TimeSpan[]>>;
 }
 
-/** The expressions of matchers, which meet every alert of every round. */
+/** A cache of compiled matcher expressions, which are tested against every alert in every round. */
 const compiled = new WeakMap<LabelTest, Regexp>();
 
 function expressionOf(test: LabelTest): Regexp {
@@ -66,7 +66,7 @@ export function isMatch(tests: readonly LabelTest[], labels: Labels): boolean {
   });
 }
 
-/** The routes that an alert ends at: the deepest that match. */
+/** Returns the deepest routes that match an alert. */
 export function routesOf(route: Route, labels: Labels): Route[] {
   if (!isMatch(route.matchers, labels)) return [];
   const found: Route[] = [];
@@ -78,20 +78,20 @@ export function routesOf(route: Route, labels: Labels): Route[] {
   return found.length > 0 ? found : [route];
 }
 
-/** The labels that the alerts of a group have in common by their route. */
+/** Returns the labels by which a route groups an alert. */
 export function groupLabels({ groupBy }: Route, labels: Labels): Labels {
   if (groupBy.includes('...')) return labels;
   return Object.fromEntries(groupBy.flatMap((name) => (labels[name] === undefined ? [] : [[name, labels[name]]])));
 }
 
-/** Leaves out the alerts that another one makes superfluous. */
+/** Removes the alerts that another firing alert inhibits. */
 export function withoutInhibited(alerts: readonly Alert[], inhibitions: readonly Inhibition[]): Alert[] {
   const firing = alerts.filter(({ state }) => state === 'firing');
   return alerts.filter(({ labels, state }) => {
     if (state !== 'firing') return true;
     return !inhibitions.some(({ source, target, equal }) => {
       if (!isMatch(target, labels)) return false;
-      // An alert that is both cannot be inhibited by others of which that is true, too.
+      // An alert that matches both source and target cannot be inhibited by another alert that also matches both.
       const isSource = isMatch(source, labels);
       return firing.some(
         (other) =>

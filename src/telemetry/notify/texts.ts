@@ -1,5 +1,6 @@
 /**
- * Fills in the texts of receivers, which are templates of Alertmanager: `{{ range .Alerts }}{{ .Annotations.summary }}{{ end }}`.
+ * Renders the text fields of receivers, which are Alertmanager templates such as `{{ range .Alerts }}{{
+ * .Annotations.summary }}{{ end }}`.
  * Source: Alertmanager 0.34, template/template.go.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -13,7 +14,10 @@ import { contentOf, isList, isMap, printed, Struct, type Value } from '#src/base
 import type { Labels } from '../series/series.ts';
 import { common, type Notice } from './forms.ts';
 
-/** Fills in one text. A mistake in it becomes a message in its place, since the alert is more important. */
+/**
+ * Renders one template. A template error is rendered as a message in its place, because delivering the alert matters
+ * more.
+ */
 export type Texts = (text: string) => string;
 
 const items = (value: Value): readonly Value[] => {
@@ -90,7 +94,7 @@ function dataOf({ message, external, externalUrl, receiver, groupLabels }: Notic
   });
 }
 
-/** The templates that texts may name without defining them. */
+/** The predefined templates that receiver texts may refer to. */
 const GIVEN = `
 {{- define "title" }}[{{ if .Alerts.Firing }}{{ len .Alerts.Firing }} firing{{ else }}resolved{{ end }}]
 {{- with .CommonLabels.alertname }} {{ . }}{{ end }}

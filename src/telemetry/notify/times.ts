@@ -1,18 +1,18 @@
 /**
- * Times at which routes are silent, or the only ones at which they are not. Always UTC. Pure.
+ * The time intervals during which alert routes are muted, or outside which they are muted. Always UTC. Pure.
  * Source: Alertmanager 0.34, timeinterval.
  */
 
-/** A span from the first value to the last, both included. */
+/** An inclusive range from the first value to the last. */
 export type Span = readonly [first: number, last: number];
 
-/** A time is within when each field that is present has a span with it. */
+/** A time interval. A time is inside it if every field that is present has a range that contains the time. */
 export interface TimeSpan {
-  /** Minutes of the day; the last is not included. */
+  /** Ranges of minutes of the day. The end is exclusive. */
   minutes?: readonly Span[];
-  /** 0 is Sunday. */
+  /** Ranges of weekdays, where 0 is Sunday. */
   weekdays?: readonly Span[];
-  /** From 1 on; -1 is the last day of the month. */
+  /** Ranges of days of the month, starting at 1. -1 is the last day. */
   days?: readonly Span[];
   months?: readonly Span[];
   years?: readonly Span[];
@@ -46,7 +46,7 @@ const MONTHS = ['january', 'february', 'march', 'april', 'may', 'june'].concat([
   ...['july', 'august', 'september', 'october', 'november', 'december'],
 ]);
 
-/** The form of AlertmanagerConfigs. */
+/** A time interval as it is written in an AlertmanagerConfig. */
 export interface GivenTimes {
   times?: { startTime?: string; endTime?: string }[];
   weekdays?: string[];
@@ -55,7 +55,7 @@ export interface GivenTimes {
   years?: string[];
 }
 
-/** @throws Error that names the field and its value. */
+/** Parses a time interval. @throws Error that names the field and its value. */
 export function timeSpanOf({ times, weekdays, daysOfMonth, months, years }: GivenTimes): TimeSpan {
   return {
     ...(times?.length && {
@@ -75,7 +75,7 @@ function minutesOf(text = ''): number {
   return value;
 }
 
-/** Reads `monday:friday`, `march`, or `2026:2027`. The first name stands for `base`. */
+/** Parses `monday:friday`, `march` or `2026:2027`. The first entry of `names` has the value `base`. */
 function spanOf(field: string, text: string, names: readonly string[], base: number): Span {
   const [first = '', last = first] = text.toLowerCase().split(':');
   const valueOf = (part: string): number =>

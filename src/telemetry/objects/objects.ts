@@ -1,11 +1,11 @@
 /**
- * The cluster's objects of the last day. A server's node sends the previous version of each changed object
- * (src/dashboard/past/recorder.ts), so that a moment is the present without the changes since: a quiet cluster takes no
- * space, and the oldest changes can be deleted at any time.
+ * Stores the last day's history of the cluster's objects. A server's node sends the previous version of each changed
+ * object (src/dashboard/past/recorder.ts), so a past state is the present state with the later changes undone. An idle
+ * cluster therefore takes no space, and the oldest changes can be deleted at any time.
  *
- * The file is a database of SQLite. Its table `changes` has a row for each change, at the revision of the object's first
- * write within some seconds. `was` is JSON, compressed with zstd; it is NULL if there was no such object, or if `note` (JSON)
- * says why it is not kept.
+ * The file is a SQLite database. Its table `changes` has a row for each change, at the revision of the object's first
+ * write within a few seconds. `was` is zstd-compressed JSON. It is NULL if the object did not exist, or if `note`
+ * (JSON) gives the reason why it is not stored.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ import { OBJECTS_MB_DEFAULT } from '#src/telemetry/settings.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
 import { expiredBeforeMs, isInFuture, watchClock, type ClockReading } from '#src/base/stored-time.ts';
 
-/** The version of the tables. Raise it with every change of them, and read the earlier versions, too. */
+/** The schema version. Increment it with every schema change, and keep reading the earlier versions. */
 const FORMAT = 1;
 const SCHEMA = `
   CREATE TABLE changes (revision INTEGER PRIMARY KEY, at_ms INTEGER, key TEXT, was BLOB, note TEXT);
@@ -38,14 +38,14 @@ const SCHEMA = `
   PRAGMA user_version = ${FORMAT};
 `;
 const TIDY_MS = 60_000;
-/** The part of the changes that is deleted when they take too much space; the oldest go first. */
+/** The fraction of the changes that is deleted, oldest first, when they take too much space. */
 const PART_REMOVED = 0.1;
 /**
- * The revision up to which everything is kept moves in a quiet cluster too, with the leases of the nodes. The store keeps five minutes of
- * changes, from which a node that starts again continues.
+ * The interval at which the covered revision is saved. Node Leases advance it even in an idle cluster. The store
+ * retains five minutes of changes, from which a restarted node resumes.
  */
 const NOTE_REVISION_MS = 120_000;
-/** The most text of one answer. */
+/** The maximum amount of object text in one response. */
 const TEXT_CHARS_MAX = 24 * 1024 * 1024;
 const ASK_NODE_MS = 5_000;
 
@@ -105,7 +105,7 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
 
 interface ObjectHistory {
   reach(): Reach | null;
-  /** Forgets everything: the changes before this revision are not known. */
+  /** Clears the history and restarts it at this revision, because the earlier changes are unknown. */
   begin(at: Reach): void;
   add(added: Added): void;
   at(question: ThenQuestion): ThenAnswer;
@@ -114,7 +114,7 @@ interface ObjectHistory {
   close(): void;
 }
 
-/** Opens the file; one that is damaged, or of a newer release, is removed. */
+/** Opens the database. A file that is damaged or from a newer release is removed. */
 export function openObjects(
   path: string,
   { bytesMax, ageMsMax, now }: { bytesMax: number; ageMsMax: number; now: () => ClockReading },
@@ -143,13 +143,13 @@ export function openObjects(
       act();
       database.exec('COMMIT');
     } catch (error) {
-      // A full disk ends the transaction by itself.
+      // On a full disk, SQLite has already rolled the transaction back.
       if (database.isTransaction) database.exec('ROLLBACK');
       throw error;
     }
   }
 
-  /** The newest revision that there was at this time, as far as changes are concerned. */
+  /** Returns the revision of the last recorded change at or before this time. */
   function revisionAt(atMs: number): number {
     if (reach === null || atMs < reach.sinceMs)
       throw new Fault('OBJECTS_FORGOTTEN', 'the objects of that time are not kept here', 'elsewhere');
@@ -228,7 +228,8 @@ export function openObjects(
     },
     tidy() {
       if (reach === null) return;
-      // The history has begun while the clock was ahead. Everything recorded since the correction would count as older than it.
+      // The history began while the clock was ahead. Without this fix, everything recorded since the clock was
+      // corrected would count as older than the history's start.
       if (isInFuture(reach.sinceMs, nowMs())) {
         reach.sinceMs = Math.min(nowMs(), numberOf('SELECT min(at_ms) - 1 FROM changes') || Infinity);
         store();
@@ -240,7 +241,7 @@ export function openObjects(
         const at = numberOf('SELECT at_ms FROM changes ORDER BY at_ms LIMIT 1 OFFSET ?', Math.max(0, count - 1));
         sinceMs = Math.max(sinceMs, at);
       }
-      // An object that changed at this moment is known from then on.
+      // A change at exactly `sinceMs` can be deleted too, because the state from that time on does not depend on it.
       const { changes } = database.prepare('DELETE FROM changes WHERE at_ms <= ?').run(sinceMs);
       if (sinceMs === reach.sinceMs) return;
       reach.sinceMs = sinceMs;

@@ -1,5 +1,5 @@
 /**
- * Receives OTLP over gRPC: one message each way, in a frame of a flag and a length.
+ * Receives OTLP over gRPC: one message in each direction, framed by a flag and a length.
  * Source: the gRPC project, doc/PROTOCOL-HTTP2.md.
  */
 import {
@@ -16,14 +16,14 @@ import { BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type Signal } 
 
 const FRAME_BYTES = 5;
 const SESSIONS_MAX = 1000;
-/** A session without a byte for this long has lost its exporter, which would take a place forever. */
+/** The idle timeout of a session. A session whose exporter has disappeared would otherwise occupy a slot forever. */
 const SESSION_IDLE_MS = 10 * 60_000;
 /** The idle timeout of a request. */
 const STREAM_IDLE_MS = 30_000;
-/** The codes of gRPC. Exporters repeat a request after UNAVAILABLE only. */
+/** The gRPC status codes. Exporters retry a request only after UNAVAILABLE. */
 const CODES = { ok: 0, invalid: 3, denied: 7, exhausted: 8, unimplemented: 12, unavailable: 14 } as const;
 
-/** The methods, with the paths that they have over HTTP. */
+/** Maps each gRPC method to the corresponding OTLP/HTTP path. */
 const METHODS: Readonly<Record<string, string>> = {
   '/opentelemetry.proto.collector.trace.v1.TraceService/Export': '/v1/traces',
   '/opentelemetry.proto.collector.logs.v1.LogsService/Export': '/v1/logs',
@@ -39,7 +39,7 @@ class Refusal extends Error {
   }
 }
 
-/** Listens at the port. Faults: those of listening. */
+/** Starts listening on the port. Faults: the errors of `listen`. */
 export function createGrpcServer(options: OtlpServerOptions): Promise<OtlpServer> {
   const sessions = new Set<ServerHttp2Session>();
   const server = createServer({ settings: { maxConcurrentStreams: 100 } });
@@ -47,11 +47,11 @@ export function createGrpcServer(options: OtlpServerOptions): Promise<OtlpServer
     if (sessions.size >= SESSIONS_MAX) session.destroy();
     else sessions.add(session);
     session.on('close', () => sessions.delete(session));
-    session.on('error', () => undefined); // The exporter went away.
+    session.on('error', () => undefined); // The exporter disconnected.
     session.setTimeout(SESSION_IDLE_MS, () => session.destroy());
   });
   server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
-    stream.on('error', () => undefined); // The exporter went away.
+    stream.on('error', () => undefined); // The exporter disconnected.
     stream.setTimeout(STREAM_IDLE_MS, () => stream.close(constants.NGHTTP2_CANCEL));
     void grpcAnswer(stream, headers, options);
   });
@@ -113,7 +113,7 @@ async function messageIn(stream: ServerHttp2Stream, encoding: string | string[] 
   const tooMuch = (): Refusal => new Refusal(CODES.exhausted, `a request has at most ${BODY_BYTES_MAX >> 20} MB`);
   const parts: Buffer[] = [];
   let bytes = 0;
-  // A refusal has to reach the exporter, so the stream stays open.
+  // The stream is kept open, so that a rejection can reach the exporter.
   for await (const part of stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
     bytes += part.length;
     if (bytes > BODY_BYTES_MAX + FRAME_BYTES) throw tooMuch();

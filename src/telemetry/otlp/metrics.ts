@@ -4,15 +4,18 @@ import { type Attributes, attributesOf, attributesOfJson, inside, type JsonPair 
 
 export interface OtlpPoint {
   attributes: Attributes;
-  /** In milliseconds since 1970; 0 when it is unknown. */
+  /** The time of the point in milliseconds since 1970, or 0 if it is unknown. */
   timeMs: number;
-  /** The program had no value at this time. */
+  /** True if the program recorded no value at this time. */
   isGap: boolean;
-  /** Of gauges and sums. */
+  /** The value of a gauge or a sum. */
   value?: number;
   count?: number;
   sum?: number | undefined;
-  /** Of histograms: the upper bounds, and the numbers of values in each bucket, one more than bounds. */
+  /**
+   * The upper bounds of a histogram's buckets. `buckets` holds the count of each bucket, and has one more entry than
+   * `bounds`.
+   */
   bounds?: number[];
   buckets?: number[];
   quantiles?: { quantile: number; value: number }[];
@@ -25,9 +28,9 @@ export interface OtlpMetric {
   description: string;
   unit: string;
   kind: MetricKind;
-  /** Its values never fall, as those of a counter. */
+  /** True if the values never decrease, as with a counter. */
   isMonotonic: boolean;
-  /** Each point counts only from the one before. */
+  /** True if each point holds only the change since the previous point. */
   isDelta: boolean;
   points: OtlpPoint[];
 }
@@ -38,7 +41,7 @@ export interface ResourceMetrics {
 }
 
 const DELTA = 1;
-/** The data of a metric, by the number of its field. */
+/** Maps the protobuf field number of a metric's data to its kind. */
 const KINDS: Readonly<Record<number, MetricKind>> = {
   5: 'gauge',
   7: 'sum',
@@ -83,13 +86,16 @@ function metricOf(message: Uint8Array): OtlpMetric {
 const doubleOf = (bits: bigint): number => new Float64Array(new BigUint64Array([bits]).buffer)[0] ?? 0;
 const msOf = (nanos: bigint): number => Number(nanos / 1_000_000n);
 
-/** Numbers that are repeated come in one field of bytes, or in a field each. */
+/** Decodes a repeated number, which is either packed into one bytes field or sent as one field per value. */
 const numbersIn = ({ bytes, value }: ProtobufField): bigint[] => {
   if (bytes.length === 0) return [value];
   return Array.from({ length: bytes.length / 8 }, (_, i) => bytes.readBigUInt64LE(i * 8));
 };
 
-/** The numbers of fields differ: a histogram has its attributes in 9, other points in 7. */
+/**
+ * Decodes a data point. The field numbers differ by kind: a histogram has its attributes in field 9, other points in
+ * field 7.
+ */
 function pointOf(message: Uint8Array, kind: MetricKind): OtlpPoint {
   const isNumber = kind === 'gauge' || kind === 'sum';
   const isHistogram = kind === 'histogram';

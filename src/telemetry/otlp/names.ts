@@ -53,7 +53,7 @@ export function metricName({
   const add = (word: string, before: readonly string[] = []): void => {
     if (word !== '' && !words.includes(word)) words.push(...before, word);
   };
-  // What stands in braces is a note, such as `{request}`.
+  // A unit in braces, such as `{request}`, is only an annotation.
   if (!/[{}]/.test(main)) add(cleaned(UNITS[main] ?? main));
   if (!/[{}]/.test(per)) add(cleaned(PER[per] ?? per), ['per']);
   const last = kind === 'sum' && isMonotonic ? 'total' : kind === 'gauge' && unit === '1' ? 'ratio' : undefined;

@@ -1,4 +1,7 @@
-/** The answer to an exporter of which not everything was kept. The fields have the same numbers for all signals. */
+/**
+ * The partial-success response for an exporter whose data was not all stored. The field numbers are the same for all
+ * signals.
+ */
 import { ProtobufWriter } from '#src/base/protobuf.ts';
 
 export interface Rejected {
@@ -10,13 +13,13 @@ export interface Rejected {
 const isRejected = (kept: unknown): kept is Rejected =>
   typeof kept === 'object' && kept !== null && 'points' in kept && Number(kept.points) > 0;
 
-/** Empty when all was kept. */
+/** Encodes the protobuf response, which is empty if everything was stored. */
 export function partialSuccess(kept: unknown): Uint8Array {
   if (!isRejected(kept)) return new Uint8Array();
   return new ProtobufWriter().message(1, (inner) => inner.varint(1, kept.points).text(2, kept.message)).done();
 }
 
-/** The same in JSON. Only metrics have points. */
+/** Encodes the JSON response. Only metrics report rejected points. */
 export const partialSuccessJson = (kept: unknown): string =>
   JSON.stringify(
     isRejected(kept) ? { partialSuccess: { rejectedDataPoints: String(kept.points), errorMessage: kept.message } } : {},

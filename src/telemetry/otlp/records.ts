@@ -13,7 +13,7 @@ import {
   type JsonValue,
 } from './values.ts';
 
-/** The least number of a severity that means an error. */
+/** The lowest severity number that means an error. */
 const ERROR = 17;
 
 /** One entry of a program's log. */
@@ -25,7 +25,10 @@ export interface LogRecord {
   severity: string;
   isError: boolean;
   body: unknown;
-  /** The attributes of the entry, with the ids of its trace and span. Those of the resource would be the same in each. */
+  /**
+   * The attributes of the entry, including its trace and span ids. Resource attributes are omitted, because they would
+   * be the same in every entry.
+   */
   attributes: Attributes;
 }
 
@@ -94,7 +97,7 @@ export function recordsOfJson(text: string): LogRecord[] {
   });
 }
 
-/** The names of the severities, each for four numbers from 1 on. */
+/** The severity names. Each covers four severity numbers, starting at 1. */
 const SEVERITIES = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR', 'FATAL'];
 
 function made(fields: {
@@ -124,5 +127,5 @@ function made(fields: {
   };
 }
 
-/** An entry outside of a trace has no id, or one of zeros. */
+/** Whether a trace or span id is set. An entry outside a trace has no id, or an all-zero one. */
 const isId = (text: string): boolean => /[^0]/.test(text);

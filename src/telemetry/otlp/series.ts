@@ -50,7 +50,10 @@ function identityOf(resource: Attributes): Record<string, string> {
 
 const valueText = (value: unknown): string => (typeof value === 'string' ? value : JSON.stringify(value));
 
-/** Attributes as labels. Those that get the same name share it, and none replaces a label that says where the series comes from. */
+/**
+ * Converts attributes to labels. Attributes that map to the same name share one label, and none overrides a label that
+ * identifies the source of the series.
+ */
 function labelsOf(attributes: Attributes, own: Record<string, string>): Record<string, string> {
   const labels: Record<string, string> = {};
   for (const name of Object.keys(attributes).toSorted()) {
@@ -82,7 +85,7 @@ function addMetric(found: Translated, metric: OtlpMetric, own: Record<string, st
   found.metadata.push({ name, type, help: metric.description, unit: metric.unit });
   for (const point of points) {
     const { timeMs, isGap } = point;
-    // A timestamp further ahead is invalid: clocks differ by less.
+    // A timestamp further ahead than any plausible clock skew is replaced by the current time.
     const atMs = timeMs > 0 && timeMs <= nowMs + SENT_AHEAD_MS_MAX ? timeMs : nowMs;
     for (const [ending, more, value] of valuesOf(point, kind))
       found.series.push({
@@ -92,7 +95,7 @@ function addMetric(found: Translated, metric: OtlpMetric, own: Record<string, st
   }
 }
 
-/** The series of one point: the ending of the name, further labels, and the value. */
+/** Yields the series of one point: the name suffix, additional labels and the value. */
 function* valuesOf(point: OtlpPoint, kind: OtlpMetric['kind']): Generator<[string, Record<string, string>, number]> {
   const { value = 0, count = 0, sum, bounds = [], buckets = [], quantiles = [] } = point;
   if (kind === 'gauge' || kind === 'sum') {

@@ -1,4 +1,7 @@
-/** Receives OTLP over HTTP at a port of the node. Only Pods are accepted as senders, since their address tells who they are. */
+/**
+ * Receives OTLP over HTTP on a port of the node. Only Pods are accepted as senders, because their IP address identifies
+ * them.
+ */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
 import { messageOf } from '#src/base/fault.ts';
@@ -9,8 +12,8 @@ export const BODY_BYTES_MAX = 16 * 1024 * 1024;
 const CONNECTIONS_MAX = 1000;
 
 /**
- * Reads the body of a request, and returns the function that keeps its content. @throws Error when the body is wrong; the function throws when
- * the content cannot be kept now, and may return what is lost (Rejected).
+ * Parses a request body, and returns a function that stores its content. That function throws if the content cannot be
+ * stored now, and may return `Rejected` for data that was dropped. @throws Error if the body is invalid.
  */
 export type Signal = (body: Buffer, isJson: boolean) => (pod: PodFacts) => unknown;
 
@@ -24,16 +27,16 @@ export interface OtlpServerOptions {
   /** The address to listen at; by default, all addresses of the machine. */
   host?: string;
   podAt: (ip: string) => Promise<PodFacts | undefined>;
-  /** What is received, by its path. */
+  /** The handler of each OTLP signal, keyed by HTTP path. */
   signals: Readonly<Record<string, Signal>>;
 }
 
-/** Listens at the port. Faults: those of listening. */
+/** Starts listening on the port. Faults: the errors of `listen`. */
 export function createOtlpServer(options: OtlpServerOptions): Promise<OtlpServer> {
   const server = createServer((request, response) => void answer(request, response, options));
   server.maxConnections = CONNECTIONS_MAX;
   return new Promise((resolve, reject) => {
-    // After the start a failed accept is an 'error', too, which must not end the process.
+    // After startup, a failed accept also emits 'error', which must not crash the process.
     server.on('error', reject);
     server.listen(options.port, options.host, () => {
       const close = (): void => {
@@ -101,7 +104,10 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer | undefined> {
   return Buffer.concat(parts);
 }
 
-/** The result is undefined when it is too large. @throws Error when the body is not compressed as it says. */
+/**
+ * Decompresses a body. Returns undefined if the result is too large. @throws Error if the body does not match its
+ * declared encoding.
+ */
 function unzipped(body: Buffer, encoding: string | undefined): Buffer | undefined {
   if (encoding !== 'gzip') return body;
   try {

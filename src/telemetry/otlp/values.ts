@@ -5,11 +5,11 @@ const DEPTH_MAX = 20;
 
 export type Attributes = Record<string, unknown>;
 
-/** The contents of one field of a message, as often as it occurs. */
+/** Returns the contents of every occurrence of one field in a protobuf message. */
 export const inside = (message: Uint8Array, field: number): Buffer[] =>
   [...protobufFields(message)].filter(({ number }) => number === field).map(({ bytes }) => bytes);
 
-/** Reads pairs of a key and a value. */
+/** Decodes protobuf key-value pairs into attributes. */
 export function attributesOf(pairs: readonly Uint8Array[]): Attributes {
   return Object.fromEntries(
     pairs.map((pair) => {
@@ -71,7 +71,10 @@ export function valueOfJson(value: JsonValue | null | undefined, depth = 0): unk
   return value.stringValue ?? value.boolValue ?? value.doubleValue ?? value.bytesValue ?? null;
 }
 
-/** Turns nanoseconds, which JSON has as text, into microseconds. The protocol has 64 bits for them: more would be no date. */
+/**
+ * Converts nanoseconds, which JSON carries as a string, to microseconds. The value is cut to the protocol's 64 bits,
+ * because a larger one would not be a valid date.
+ */
 export const microsOf = (nanos: string | number | bigint = 0): number =>
   Number(BigInt.asUintN(64, BigInt(nanos)) / 1000n);
 

@@ -1,6 +1,6 @@
 /**
- * The types and the help texts of the series that this program makes of its machine, and of its own collecting. Clients such as Grafana's query
- * builder decide by the type which functions they offer.
+ * The types and help texts of the metrics that Kontiki produces about the host and about its own metrics collection.
+ * Clients such as Grafana's query builder use the type to decide which functions to offer.
  * Source of the types: node_exporter 1.9.
  */
 import type { Metadata } from '../scrape/exposition.ts';
@@ -50,7 +50,7 @@ const EXACT: Readonly<Record<string, About>> = {
   kontiki_receiver_waiting: ['gauge', 'Log lines, alerts or samples that wait for a receiver'],
 };
 
-/** Names that depend on the kernel and its devices. */
+/** The patterns for metric names that depend on the kernel and its devices. */
 const FAMILIES: readonly (readonly [RegExp, string, (rest: string) => string])[] = [
   [/^node_memory_(.+?)(_bytes)?$/, 'gauge', (field) => `Memory of the machine: ${field} of /proc/meminfo`],
   [/^node_disk_(.+)_total$/, 'counter', (field) => `Work of the disk: ${spaced(field)}`],
@@ -60,7 +60,7 @@ const FAMILIES: readonly (readonly [RegExp, string, (rest: string) => string])[]
     'counter',
     (field) => `Time in which work waited for a resource: ${spaced(field)}`,
   ],
-  // Some of them are counters and others are not, which the kernel does not tell.
+  // Only some of these are counters, and the kernel does not indicate which.
   [/^node_netstat_(.+)$/, 'unknown', (field) => `Network protocols: ${field} of /proc/net`],
   [/^node_vmstat_(.+)$/, 'unknown', (field) => `Virtual memory: ${field} of /proc/vmstat`],
 ];

@@ -1,4 +1,4 @@
-/** Reads the files of the kernel that machine.ts understands. Numbers that the machine lacks are left out. */
+/** Reads the kernel files that machine.ts parses. Values that the host does not provide are omitted. */
 import { existsSync, readdirSync, readFileSync, statfsSync, type StatsFs } from 'node:fs';
 import { arch, hostname, release, type, version } from 'node:os';
 import type { Labels } from '../series/series.ts';
@@ -21,14 +21,17 @@ const FILES = [
   '/proc/pressure/memory',
   '/proc/mdstat',
 ];
-/** The types of file systems on disks of this machine. One on the network could hang, and take a thread with it. */
+/** The types of local file systems. A network file system could hang and block a thread. */
 const ON_DISK = /^(ext[234]|xfs|btrfs|zfs|f2fs|jfs|reiserfs|bcachefs|vfat|exfat|ntfs3?|tmpfs|overlay)$/;
 /** The mount points that belong to containers or to the kernel. */
 const NOT_OURS =
   /^\/(dev|proc|sys|run\/(user|credentials|netns|docker|containerd)|var\/lib\/(docker|containerd|kubelet|containers))(\/|$)/;
 const SPACES_MAX = 50;
 
-/** The kernel makes these texts in memory: to ask another thread for each takes longer than to read it. Undefined if there is no such file. */
+/**
+ * Reads a kernel file synchronously. The kernel generates it in memory, so handing the read to another thread would
+ * take longer. Returns undefined if the file does not exist.
+ */
 function textOf(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
@@ -40,7 +43,7 @@ function textOf(path: string): string | undefined {
 export const readMachine = (): Texts =>
   Object.fromEntries(
     FILES.flatMap((path) => {
-      // An error takes longer than the look whether there is such a file.
+      // Checking for the file is faster than catching an error.
       const text = existsSync(path) ? textOf(path) : undefined;
       return text === undefined ? [] : [[path, text]];
     }),
@@ -50,7 +53,7 @@ function spaceOf(mountpoint: string): StatsFs | undefined {
   try {
     return statfsSync(mountpoint);
   } catch {
-    return undefined; // It was unmounted, or is not for this user.
+    return undefined; // The file system was unmounted, or this user may not access it.
   }
 }
 

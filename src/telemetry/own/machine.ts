@@ -1,6 +1,7 @@
 /**
- * Turns the texts of the kernel into series of the machine, under the names of node-exporter, which dashboards and
- * alerts read. Pure. Source: node_exporter 1.9, collectors that are on by default. Read next: own.ts.
+ * Converts kernel files into host series with the metric names of node-exporter, which dashboards and alerts expect.
+ * Pure. Source: node_exporter 1.9, collectors that are on by default.
+ * Read next: own.ts.
  */
 import type { Labels } from '../series/series.ts';
 
@@ -20,13 +21,13 @@ export interface Space {
   inodesFree: number;
 }
 
-/** The kernel's ticks in a second, in the unit that it gives to programs. */
+/** The clock ticks per second that the kernel reports to user space. */
 const TICKS = 100;
 const SECTOR_BYTES = 512;
 const CPU_MODES = ['user', 'nice', 'system', 'idle', 'iowait', 'irq', 'softirq', 'steal'];
-/** The names of Pods' network interfaces on the machine's side, as this program and others give them. */
+/** Matches the host-side network interfaces of Pods, as Kontiki and other programs name them. */
 export const OF_POD = /^(veth.*|kt[a-f0-9]{12,}|cali.*|[a-f0-9]{15})$/;
-/** Partitions, and devices that are no disks. */
+/** Matches partitions and devices that are not disks. */
 const IGNORED_DISK = /^(z?ram|loop|fd|(h|s|v|xv)d[a-z]|nvme\d+n\d+p)\d+$/;
 const COUNTED = /^(Udp|Tcp|Ip|Icmp|TcpExt|IpExt)$/;
 const COUNTERS =
@@ -112,7 +113,7 @@ function emitNetwork(text: string | undefined, emit: EmitSample): void {
   const sent = ['bytes', 'packets', 'errs', 'drop', 'fifo', 'colls', 'carrier', 'compressed'];
   for (const line of (text ?? '').split('\n')) {
     const [, device, rest = ''] = /^\s*([^:\s]+):\s*(.*)$/.exec(line) ?? [];
-    // The machine has one interface for each Pod, whose numbers are among those of containers.
+    // The host has one interface for each Pod. Its traffic is reported in the container metrics instead.
     if (device === undefined || OF_POD.test(device)) continue;
     const values = rest.trim().split(/\s+/);
     for (const [i, field] of fields.entries())
@@ -145,7 +146,10 @@ function emitPressure(texts: Texts, emit: EmitSample): void {
     }
 }
 
-/** Adds the disk arrays: `md0 : active raid1 sdb1[1] sda1[0](F)`, then `… blocks [2/1] [_U]`. */
+/**
+ * Emits the series of software RAID arrays, parsing `md0 : active raid1 sdb1[1] sda1[0](F)` and then `… blocks [2/1]
+ * [_U]`.
+ */
 function emitArrays(text: string | undefined, emit: EmitSample): void {
   const found = (text ?? '').matchAll(/^(md\S+) : (.*)\n.*?(?:\[(\d+)\/(\d+)\])?(?: \[[U_]+\])?$/gm);
   for (const [, device = '', members = '', required, active] of found) {

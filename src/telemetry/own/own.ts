@@ -1,7 +1,7 @@
 /**
- * The series of Kontiki itself, of its machine and of its containers, without scraping: the node hands over numbers, and each series gets
- * the labels under which kube-prometheus' dashboards and alerts look for it.
- * Read next: series-set.ts; base/metrics.ts and kubelet/figures.ts, which provide the numbers.
+ * Collects the series of Kontiki itself, its host and its containers without scraping. The node passes the values
+ * directly, and each series gets the labels that kube-prometheus' dashboards and alerts expect.
+ * Read next: series-set.ts; base/metrics.ts and kubelet/figures.ts, which provide the values.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -30,26 +30,26 @@ const NO_FIGURES: ExpiringProblemKind = {
 export const OWN_INTERVAL_MS = 30_000;
 const ANSWER_MS_MAX = 20_000;
 
-/** The number of places whose names are known already. */
+/** The number of metric slots whose names the telemetry process already has. */
 export interface KnownFigures {
   node: number;
   kubelet: { own: number; probes: number };
 }
 
-/** The node's answer to `figures`. */
+/** The node's response to a `figures` request. */
 export interface NodeFigures {
-  /** The figures of the API server, the scheduler, the controllers, and all other parts. */
+  /** The metrics of the API server, the scheduler, the controllers and all other components. */
   node: Figures;
   kubelet: ReportedFigures;
   /** Pages of metrics as text, by job. */
   pages: Record<string, string>;
-  /** Absent: the node is a server, with all jobs. */
+  /** The node's role. If absent, the node is a server and has all jobs. */
   role?: 'agent';
   hostIp: string;
   apiAddress: string;
 }
 
-/** The jobs of Kontiki's parts, by the first words of their metrics. Kubernetes has a process for each. */
+/** Maps metric name prefixes to the jobs of Kontiki's components. In Kubernetes each is a separate process. */
 const JOBS: readonly (readonly [RegExp, string])[] = [
   [/^(kontiki_)?scheduler_/, 'kube-scheduler'],
   [/^workqueue_/, 'kube-controller-manager'],
@@ -58,13 +58,13 @@ const JOBS: readonly (readonly [RegExp, string])[] = [
   [/^kontiki_/, 'kontiki'],
 ];
 const API_JOB = 'apiserver';
-/** The jobs of an agent beside that of its kubelet. */
+/** The jobs that an agent has in addition to its kubelet's. */
 const AGENT_JOBS: readonly string[] = ['kube-proxy', 'kube-dns'];
-/** Figures that no dashboard reads, and whose series would be many. */
+/** The metrics that are not stored, because no dashboard reads them and they would have many series. */
 const LEFT_OUT = /^(container_(last_seen|spec_.*)|apiserver_flowcontrol_(request_wait|work_estimated).*)$/;
 
 export interface Own {
-  /** The time and the duration of the last round, and its error if the node did not answer. */
+  /** Returns the time and duration of the last collection, and its error if the node did not respond. */
   state(): { lastMs: number; seconds: number; error: string };
   stop(): void;
 }
@@ -100,7 +100,8 @@ export function collectOwn(options: {
     emit('node_exporter_build_info', { version: options.version }, 1);
     emit('node_time_seconds', {}, atMs / 1000);
     emit('up', {}, 1);
-    // Rules find the node of these series by its exporter's Pod, which does not exist here.
+    // Rules find the node of these series through the node-exporter Pod, which does not exist here, so the series that
+    // they join on is emitted directly.
     emit('node_namespace_pod:kube_pod_info:', { node: nodeName }, 1);
     store.append(atMs, machine.take());
     try {
@@ -188,7 +189,7 @@ class OwnSeries {
     this.#kubelet = new Placed(() => kubelet('/metrics'));
     this.#probes = new Placed(() => kubelet('/metrics/probes'));
     this.#present = pageSeries(kubelet('/metrics'));
-    // The labels of the page itself win, as kube-prometheus configures it.
+    // Labels in the scraped data take precedence, as kube-prometheus configures it.
     this.#containers = new SeriesSet(kubelet('/metrics/cadvisor'));
     this.#reports = new SeriesSet({}, (name) => metadata(name, aboutMachine(name)));
   }
@@ -260,7 +261,7 @@ const pageSeries = (labels: Labels): PageSeries =>
 /** Returns the labels that depend on a series' name, such as its job; undefined when the series is not stored. */
 type Common = (name: string) => Labels | undefined;
 
-/** The program's own metrics, whose names are sent once, and whose values come in slot order (base/metrics.ts). */
+/** Kontiki's own metrics, whose names are sent once and whose values arrive in slot order (base/metrics.ts). */
 class Placed {
   readonly #common: Common;
   #first = 0;
@@ -271,13 +272,13 @@ class Placed {
     this.#common = common;
   }
 
-  /** The first place whose name is not known. */
+  /** The first slot whose name has not been received yet. */
   get places(): number {
     return this.#first + this.#samples.length;
   }
 
   take({ first, names, values }: Figures): Sample[] {
-    // After a removal all names come again. Those that do not are the series that have ended.
+    // After a removal, all names are sent again. A name that is not among them belongs to a series that has ended.
     const before = new Map(first === this.#first ? [] : this.#names.map((name, at) => [name, this.#samples[at]]));
     if (first !== this.#first) {
       this.#first = first;
@@ -299,7 +300,7 @@ class Placed {
   }
 
   #made(text: string): Sample | undefined {
-    // Of the program's own figures, only histograms have bounds.
+    // Among Kontiki's own metrics, only histograms have bucket bounds.
     const labels = withNumbers(labelsOf(text), 'histogram');
     const common = this.#common(labels['__name__'] ?? '');
     if (common === undefined) return undefined;

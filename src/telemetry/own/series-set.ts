@@ -1,4 +1,4 @@
-/** Series that this program makes itself, without a page of text. Their labels are made once; a series without a new value ends. */
+/** Series that Kontiki produces directly, without parsing scraped text. Their labels are built only once. */
 import { type Labels, type Sample, STALE } from '../series/series.ts';
 
 interface Known {
@@ -8,7 +8,7 @@ interface Known {
 
 const SEPARATOR = '\u0000';
 
-/** A series without a new value ends. */
+/** A set of series. A series that gets no new value in a round is marked stale. */
 export class SeriesSet {
   readonly common: Labels;
   readonly #begun: (name: string) => void;
@@ -42,7 +42,7 @@ export class SeriesSet {
     this.#samples.push(known.sample);
   }
 
-  /** Returns all samples since the last call, and the ends of series that had none. */
+  /** Returns all samples since the last call, and staleness markers for the series that had none. */
   take(): Sample[] {
     const samples = this.#samples;
     if (samples.length < this.#known.size)

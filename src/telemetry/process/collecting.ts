@@ -1,8 +1,8 @@
 /**
- * Collects and keeps the metrics of one node: its own figures, and those of its Pods. Every node does this, agents too.
- * Owns: the file of the series; the samples that wait for stores outside.
+ * Collects and stores the metrics of one node: its own and those of its Pods. Every node does this, including agents.
+ * Owns: the series file; the samples that are queued for remote stores.
  * Never: PromQL, rules and alerts, which an agent does not need in memory.
- * ./series/series.ts (the store)../scrape/scraper.ts, ../own/own.ts.
+ * Read next: ../series/series.ts (the store), ../scrape/scraper.ts, ../own/own.ts.
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -35,27 +35,27 @@ import { createReceiver } from './receive.ts';
 
 const CHECK_MS = 5000;
 const ASK_MS_MAX = 5000;
-/** The time in which a target had the series that it has. */
+/** How far back to look for a target's current series. */
 const LOOKBACK_MS = 5 * 60_000;
 
 export interface Collecting {
   store: SeriesStore;
   append: (timeMs: number, samples: Iterable<Sample>) => void;
-  /** Notes what is known of a metric. */
+  /** Records the metadata of a metric. */
   explain: (name: string, change: Partial<Metadata>) => void;
   metadata: () => ReadonlyMap<string, Metadata>;
-  /** Scrapes the targets of this view from now on, and sends samples as its settings say. */
+  /** Scrapes the targets of this view from now on, and forwards samples according to its settings. */
   use(view: ClusterView): void;
   targets: () => TargetsView;
   targetsMetadata: () => Promise<TargetMetadata[]>;
-  /** The questions that every node answers. */
+  /** The metrics request handlers that every node has. */
   questions: Part['questions'];
   close(): void;
 }
 
 /**
- * `after` is called when the node's own figures are stored, for series that are made in the same interval. `receivers` has those of alerts, if
- * this node tells them.
+ * Starts collecting. `after` is called once the node's own metrics are stored, for series that are produced at the same
+ * interval. `receivers` returns the states of the alert receivers, if this node notifies them.
  */
 export function startCollecting(
   options: PartOptions,
@@ -102,7 +102,7 @@ export function startCollecting(
   const { container: _container, ...place } = machineLabels(nodeName);
   const figures = new SeriesSet({ ...place, job: 'kontiki' }, (name) => explain(name, aboutMachine(name)));
   async function sampleReceivers(atMs: number): Promise<void> {
-    // The part for logs may not be open.
+    // The log subsystem may not be open.
     const logs = (await options.askPart('logs.figures', null).catch(() => undefined)) as LogFigures | undefined;
     emitReceiverStates([...(logs?.receivers ?? []), ...writer.states(), ...(receivers?.() ?? [])], figures);
     for (const { run, count } of logs?.gaps ?? []) {
@@ -155,7 +155,8 @@ export function startCollecting(
       discoverer.use(view.discoveries ?? []);
       scrape();
       const { externalLabels = {}, remoteWrite = [] } = view.settings ?? {};
-      // Samples that wait for a store are dropped when the settings do not name it; a mistake in the settings says nothing about that.
+      // Samples queued for a remote store are dropped when the settings no longer name it. Invalid settings must not
+      // have that effect.
       if (view.settings !== undefined) writer.use(remoteWrite, externalLabels);
     },
     questions: {
@@ -166,7 +167,7 @@ export function startCollecting(
       'metrics.stats': () => store.stats(),
       'metrics.unanswered': () => discoverer.unanswered(),
       'metrics.write': (body) => receiver.receive(body as Uint8Array),
-      /** Keeps metrics that another part of this process has received. */
+      /** Stores metrics that another subsystem of this process has received. */
       'metrics.keep': (body) => receiver.keep(body as WriteRequest),
     },
     close() {

@@ -1,6 +1,7 @@
 /**
- * Metrics with history on a server: this part collects, stores and answers. On the leader's node it also evaluates rules and sends alerts.
- * Read next: collecting.ts (what agents do, too)../api/prometheus.ts, ../rules/evaluator.ts.
+ * The metrics subsystem of a server, which collects and stores metrics and serves queries. On the leader's node it also
+ * evaluates rules and sends alerts.
+ * Read next: collecting.ts (the part that agents share), ../api/prometheus.ts, ../rules/evaluator.ts.
  */
 import { createHash } from 'node:crypto';
 import { messageOf } from '#src/base/fault.ts';
@@ -132,7 +133,7 @@ export function createMetricsPart(options: PartOptions): Part {
   };
 }
 
-/** The rules that come with the program, and those of the settings. */
+/** Returns the built-in rules and the rules from the settings. */
 function ownRules({ settings = {} }: ClusterView): RuleSource[] {
   const given = settings.rules ?? [];
   return [
@@ -171,15 +172,15 @@ const alert = (
   annotations: { summary: rule.summary, description: rule.help },
 });
 
-/** The disks with data; file systems in memory are left out. */
+/** Selects file systems on disks, excluding in-memory ones. */
 const DISKS = '{job="node-exporter",fstype!="tmpfs"}';
 const FREE = `node_filesystem_avail_bytes${DISKS} / node_filesystem_size_bytes${DISKS}`;
 const CLAIM_FREE = 'kubelet_volume_stats_available_bytes / kubelet_volume_stats_capacity_bytes';
 const BACKUP = 'cluster:kontiki_backup_timestamp_seconds:max';
 
 /**
- * The rules that come with Kontiki. Their alerts tell an operator of problems before users notice them. They work without kube-prometheus'
- * rules, and do not replace them. docs/reference/metrics.md lists them.
+ * The built-in rules. Their alerts warn an operator of problems before users notice them. They work without
+ * kube-prometheus' rules, and do not replace them. docs/reference/metrics.md lists them.
  */
 export const OWN_RULES: GivenGroup[] = [
   {
@@ -192,7 +193,7 @@ export const OWN_RULES: GivenGroup[] = [
         help: 'No Pods are placed there, and those that are there are replaced elsewhere. kontiki why node {{ $labels.node }} has details.',
       }),
       alert('NodeHasProblem', 'warning', {
-        // Not kontiki_problem: the problem may be that the node's own metrics are not stored.
+        // This does not use kontiki_problem, because the problem may be that the node's own metrics are not stored.
         expr: 'kube_node_status_condition{condition="KontikiProblem",status="true"} == 1',
         for: '2m',
         summary: 'A part of node {{ $labels.node }} keeps failing',
@@ -224,7 +225,7 @@ export const OWN_RULES: GivenGroup[] = [
         help: 'Certificates and tokens may count too early or too late. Let the machine ask a time server.',
       }),
       alert('CertificateExpires', 'critical', {
-        // A node renews its certificates when a third of their life is left, and tries again every few seconds.
+        // A node renews its certificates when a third of their lifetime is left, and retries every few seconds.
         expr: 'max by (node) (kontiki_certificate_renewal_overdue_seconds) > 3600',
         for: '1h',
         summary:
@@ -255,13 +256,13 @@ export const OWN_RULES: GivenGroup[] = [
       }),
       {
         record: BACKUP,
-        // A time in the future would stay the maximum, and silence the alert until it has passed.
+        // Future timestamps are filtered out. One would remain the maximum and suppress the alert until it had passed.
         expr: `max((max_over_time(kontiki_backup_timestamp_seconds[10m]) or max_over_time(${BACKUP}[1d])) <= time() + 60)`,
       },
       alert('BackupIsOld', 'warning', {
-        // A schedule may be rarer than that.
+        // The backup schedule may have an interval of more than two days.
         expr: `time() - ${BACKUP} > 2 * 86400 unless on () max(kontiki_backup_next_timestamp_seconds) > time()`,
-        // The next backup takes its time.
+        // Allow time for the next backup to finish.
         for: '1h',
         summary: 'The last backup is {{ $value | humanizeDuration }} old',
         help: 'kontiki status shows why a scheduled one failed; kontiki snapshot save FILE makes one. Without a schedule, clusters that never had one are not reported.',
@@ -272,7 +273,7 @@ export const OWN_RULES: GivenGroup[] = [
     name: 'workloads',
     rules: [
       alert('MetricsAreMissing', 'warning', {
-        // A Pod may declare ports without metrics, so one that answers is enough.
+        // A Pod may declare ports without metrics, so one responding target is enough.
         expr: 'max by (namespace, job) (up) == 0',
         for: '15m',
         summary: 'No target of the job {{ $labels.job }} gives its metrics',
@@ -298,7 +299,7 @@ export const OWN_RULES: GivenGroup[] = [
         help: 'It fills as fast as in the last three hours. Its claim can ask for more where the StorageClass allows it.',
       }),
       alert('VolumeLacksCopy', 'warning', {
-        // Longer than a restart of a node takes, and than it takes to fill what that has missed.
+        // This is longer than a node needs to restart and to resync the data that it missed.
         expr: 'max by (volume, namespace, persistentvolumeclaim) (kontiki_volume_copies_missing) > 0',
         for: '15m',
         summary:

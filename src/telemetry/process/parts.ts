@@ -1,6 +1,6 @@
 /**
- * The parts of the telemetry process. Each answers questions by their names, which begin with the part's own. A part that cannot open, or
- * fails later, does not stop the others.
+ * The subsystems of the telemetry process. Each handles the requests whose names start with its own name. A subsystem
+ * that fails to open, or fails later, does not stop the others.
  */
 import type { PartOptions, Part } from '#src/telemetry/telemetry.ts';
 import { createLogs } from '#src/telemetry/logs/logs.ts';
@@ -19,8 +19,8 @@ export const PARTS: Readonly<Record<string, (options: PartOptions) => Part | Pro
 };
 
 /**
- * The parts of the telemetry process of an agent: they keep and answer what those of a server do, except that servers evaluate PromQL and
- * rules. The code for these would be a large part of the process's memory.
+ * The subsystems of an agent's telemetry process. They store and serve the same data as a server's, except that only
+ * servers evaluate PromQL and rules. That code would take a large part of the process's memory.
  */
 export const AGENT_PARTS: typeof PARTS = { metrics: createAgentMetrics, logs: createLogs, traces: createTraces };
 

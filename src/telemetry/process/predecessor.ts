@@ -1,6 +1,6 @@
 /**
- * Waits for the process before this one, which a node may have left behind: two processes must not write to one folder. Each leaves its
- * process id in the folder.
+ * Waits for a previous telemetry process, which a node may have left running, because two processes must not write to
+ * one directory. Each process writes its pid into the directory.
  */
 import { readFileSync, readlinkSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ const LOOK_MS = 100;
 /** The time that the old process gets to write its data. After that it is killed. */
 const WAIT_MS_MAX = 15_000;
 
-/** Resolves when this process has the folder for itself. */
+/** Resolves when this process has exclusive use of the directory. */
 export async function takeFolder(directory: string, clock: Clock): Promise<void> {
   const file = join(directory, FILE);
   const endMs = clock.monotonicMs() + WAIT_MS_MAX;
@@ -31,12 +31,15 @@ function killUnlessGone(pid: number): void {
   }
 }
 
-/** Returns the process that the file names, if it still runs in this folder: its id may belong to another one by now. */
+/**
+ * Returns the pid in the file if that process still runs in this directory. The pid may have been reused by another
+ * process.
+ */
 function runningIn(directory: string, file: string): number | undefined {
   try {
     const pid = Number(readFileSync(file, 'utf8'));
     if (pid === process.pid || readlinkSync(`/proc/${pid}/cwd`) !== realpathSync(directory)) return undefined;
-    // A process that has ended is listed until its parent has asked for its result.
+    // A process that has exited stays listed as a zombie until its parent reaps it.
     return /^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8')) ? undefined : pid;
   } catch {
     return undefined; // There is no file, no such process, or no /proc.

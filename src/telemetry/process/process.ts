@@ -1,6 +1,7 @@
 /**
- * The telemetry process of a node: it hosts the parts of parts.ts and passes questions to them. When it dies, the node starts it again.
- * Owns: the folder that it runs in.
+ * The telemetry process of a node. It hosts the subsystems of parts.ts and routes requests to them. If it dies, the
+ * node restarts it.
+ * Owns: the directory that it runs in.
  * Imports: std, ports, telemetry, some drivers, Node.
  * Never: the API, the node's ports.
  */
@@ -25,11 +26,14 @@ const PART_CLOSED: ProblemKind = {
   afterMs: 0,
 };
 
-/** The most memory of the process. The heap's own limit does not count the samples of running queries, nor the memory of SQLite. */
+/**
+ * The memory limit of the process. The heap limit alone does not cover the samples of running queries or SQLite's
+ * memory.
+ */
 const MEMORY_BYTES_MAX = 700 * 1024 * 1024;
 const MEMORY_LOOK_MS = 5000;
 const SELF_TEST_BYTES = 8192;
-/** The time that is added to a question's own limit, so that each node can still answer why it has no result. */
+/** The margin added to a request's own timeout, so that each node can still report why it has no result. */
 const OTHERS_MARGIN_MS = 1000;
 
 export interface TelemetryProcess {
@@ -42,13 +46,13 @@ export function createTelemetryProcess(options: {
   directory: string;
   send: (message: FromTelemetry) => void;
   ended: () => void;
-  /** Without them, those for the role of the node. */
+  /** The subsystems to host. By default, those for the node's role. */
   parts?: typeof PARTS;
 }): TelemetryProcess {
   const { clock, directory, send, ended } = options;
   const open: Part[] = [];
   const questions: Record<string, Handler> = { 'self-test': () => testWrite(directory) };
-  /** Resolves when the parts are open; questions that come before wait for it. */
+  /** Resolves when the subsystems are open. Requests that arrive earlier wait for it. */
   const opened = Promise.withResolvers<void>();
   const log = logTo(send);
   let isOver = false;
@@ -78,7 +82,7 @@ export function createTelemetryProcess(options: {
         mkdirSync(own, { recursive: true });
         const part = await create({ ...common, directory: own, log: log.scope(name) });
         if (isOver) {
-          // It was opened while the others were closed.
+          // This subsystem finished opening while the others were being closed.
           await part.close();
           return;
         }
@@ -126,7 +130,7 @@ export function createTelemetryProcess(options: {
   };
 }
 
-/** Fails where the folder is full, read-only or gone. */
+/** Writes a test file, which fails if the directory is full, read-only or missing. */
 function testWrite(directory: string): null {
   const file = join(directory, 'self-test');
   try {

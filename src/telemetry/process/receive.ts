@@ -16,22 +16,22 @@ import type { Metadata } from '../scrape/exposition.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
 import { type Sample, SENT_AHEAD_MS_MAX, type SeriesStore } from '../series/series.ts';
 
-/** The most different reasons that one answer names. */
+/** The maximum number of distinct reasons in one response. */
 const REASONS_MAX = 3;
 /** The characters that separate names and values in the store (series/series.ts). */
 const SEPARATOR = /[\u0000\u0001]/;
 
 interface Receipt {
-  /** After 400, all samples but those that the message counts are kept. */
+  /** The HTTP status. With 400, all samples are stored except those that the message counts. */
   status: 204 | 400 | 413;
-  /** What was wrong. */
+  /** A description of what was rejected. */
   message: string;
 }
 
 interface Receiver {
-  /** Takes a request of remote write. */
+  /** Handles a remote-write request. */
   receive(body: Uint8Array): Receipt;
-  /** Keeps what was received by another protocol. */
+  /** Stores samples that were received by another protocol. */
   keep(request: WriteRequest): Rejected;
 }
 
@@ -44,7 +44,7 @@ export function createReceiver(options: {
 }): Receiver {
   const { append, metadata, nowMs, ageMsMax } = options;
 
-  /** Returns how many samples are not kept, and the reasons. */
+  /** Stores the samples, and returns the number of rejected ones with the reasons. */
   function store({ series, metadata: told }: WriteRequest): { refused: number; reasons: Set<string> } {
     const reasons = new Set<string>();
     let refused = 0;
@@ -117,7 +117,7 @@ function uncompressed(body: Uint8Array): Uint8Array {
   }
 }
 
-/** The length of the content, with which a block of Snappy begins. */
+/** Reads the uncompressed length from the start of a Snappy block. */
 function lengthOf(body: Uint8Array): number {
   let value = 0;
   let factor = 1;
@@ -129,7 +129,10 @@ function lengthOf(body: Uint8Array): number {
   return Infinity;
 }
 
-/** Returns what is wrong with a series, for users. Names may have all characters, as in Prometheus 3. */
+/**
+ * Returns a user-facing description of what is wrong with a series. Names may contain any characters, as in Prometheus
+ * 3.
+ */
 function problemOf({ labels, problem }: WrittenSeries): string | undefined {
   const { labelsMax, labelNameLengthMax, labelValueLengthMax } = SCRAPE_LIMITS;
   const { __name__: metric = '' } = labels;

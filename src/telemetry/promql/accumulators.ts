@@ -1,9 +1,9 @@
-/** The aggregations that need one series at a time: they take the values of all steps of one at a time. */
+/** The aggregations that can consume their input one series at a time, each with its values for all steps. */
 import { ABSENT, absentRow } from './rows.ts';
 import { Totals } from './totals.ts';
 
 export interface Accumulator {
-  /** Takes one number a step. The array may be used again afterwards. */
+  /** Adds a series, with one value per step. The caller may reuse the array afterwards. */
   add(values: Float64Array): void;
   /** The result so far. */
   row(): Float64Array;

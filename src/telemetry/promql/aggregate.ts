@@ -24,7 +24,7 @@ import { Totals } from './totals.ts';
 import { type Aggregate, bare } from './tree.ts';
 import type { Grid } from './windows.ts';
 
-/** Returns undefined for an expression of another form. */
+/** Evaluates an aggregation one series at a time. Returns undefined if the expression cannot be evaluated that way. */
 export async function streamed(node: Aggregate, grid: Grid, context: Context): Promise<Row[] | undefined> {
   const { operator, without, labels } = node;
   const create = ACCUMULATORS.get(operator);
@@ -64,7 +64,7 @@ interface Group {
   rows: Row[];
 }
 
-/** Computes one number a step from all rows of a group. */
+/** Computes one value per step from all rows of a group. */
 type Fold = (rows: readonly Row[], steps: number, parameter: Float64Array) => Float64Array;
 
 const FOLDS: ReadonlyMap<string, Fold> = new Map<string, Fold>([
@@ -81,7 +81,7 @@ const FOLDS: ReadonlyMap<string, Fold> = new Map<string, Fold>([
   ['quantile', quantile],
 ]);
 
-/** Aggregation: `sum by (job) (…)` and the other operators that make one element of many, or choose some. */
+/** Evaluates `sum by (job) (…)` and the other operators that combine many elements into one, or select some of them. */
 export function aggregate(
   { operator, grouping, steps }: { operator: string; grouping: Grouping; steps: number },
   rows: readonly Row[],
@@ -153,7 +153,7 @@ function choose(operator: string, groups: readonly Group[], parameter: Float64Ar
 /** With a larger limit than this, sorting all rows at once is cheaper than inserting them one by one. */
 const INSERTED_MAX = 64;
 
-/** The best rows at one step. NaN ranks below every number. */
+/** Returns the top-ranked rows at one step. NaN ranks below every number. */
 function best(rows: readonly Row[], step: number, limit: number, sign: number): Row[] {
   if (limit < 1) return [];
   const rank = (row: Row): number => {

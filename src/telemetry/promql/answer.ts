@@ -1,4 +1,4 @@
-/** Rows in the form of Prometheus' HTTP API. */
+/** Converts result rows into the response format of Prometheus' HTTP API. */
 import type { Labels } from '../series/series.ts';
 import { valueText } from './literals.ts';
 import { ABSENT, keyOf, type Row } from './rows.ts';
@@ -16,7 +16,7 @@ export function pointAt(ms: number, value: number): Point {
   return [ms / 1000, valueText(value)];
 }
 
-/** The answer to an instant query. The rows keep their order, which sort() and topk() have set. */
+/** Builds the result of an instant query. The rows keep the order that sort() or topk() gave them. */
 export function vectorAnswer(rows: readonly Row[], { startMs }: Grid): QueryResult {
   const result = rows
     .filter(({ values }) => values[0] !== ABSENT)
@@ -24,7 +24,7 @@ export function vectorAnswer(rows: readonly Row[], { startMs }: Grid): QueryResu
   return { resultType: 'vector', result };
 }
 
-/** The answer to a range query, sorted by labels. Steps without a value are left out. */
+/** Builds the result of a range query, sorted by labels. Steps without a value are omitted. */
 export function matrixAnswer(rows: readonly Row[], { startMs, stepMs }: Grid): QueryResult {
   const result = rows
     .map((row) => ({ row, key: keyOf(row.labels) }))

@@ -1,4 +1,4 @@
-/** Calls of functions that give a vector. */
+/** Evaluates calls of the PromQL functions that return a vector. */
 import { type Context, warnOfQuantile } from './context.ts';
 import { EXTRAPOLATED, extrapolator, type SeriesFunction } from './extrapolate.ts';
 import { bucketFraction, bucketQuantile, ofHistograms } from './histogram.ts';
@@ -93,7 +93,7 @@ async function overRange(node: Call, grid: Grid, context: Context): Promise<Row[
   return unnamed(rows, true);
 }
 
-/** Computes each series by itself, so that only one at a time is in memory. */
+/** Evaluates a range function one series at a time, so that only one is in memory. */
 export async function eachRange(node: Call, grid: Grid, context: Context, { take, room }: Taking): Promise<void> {
   const { range, others } = matrixOf(node.args);
   const scalars = await scalarsOf(others, grid, context);
@@ -174,7 +174,7 @@ function presence(rows: readonly Row[], steps: number): Uint8Array {
   return present;
 }
 
-/** Gives 1 at the steps where nothing is present, with the labels that the selector asks for by `=`. */
+/** Implements absent(): 1 at the steps where no series is present, with the labels of the selector's `=` matchers. */
 function absent(arg: Expression, present: Uint8Array): Row[] {
   const values = absentRow(present.length);
   for (const [step, isThere] of present.entries()) if (isThere === 0) values[step] = 1;
@@ -185,7 +185,7 @@ function absent(arg: Expression, present: Uint8Array): Row[] {
     const seen = new Set<string>();
     for (const { name, type, value } of inner.matchers.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
       if (name === NAME) continue;
-      // A label that the selector names twice has no clear value.
+      // A label that the selector names twice has no unambiguous value.
       if (type === '=' && !seen.has(name)) {
         seen.add(name);
         if (value !== '') labels[name] = value;
@@ -206,7 +206,7 @@ async function absentOverTime(arg: Expression, grid: Grid, context: Context): Pr
   return absent(range, present);
 }
 
-/** Sorts the rows by value; NaN comes last in both orders. Range queries are sorted by labels in the end. */
+/** Sorts the rows by value, with NaN last in both directions. Range query results are later sorted by labels anyway. */
 function sorted(rows: readonly Row[], sign: 1 | -1): Row[] {
   const rank = ({ values }: Row): number => {
     const value = (values[0] ?? NaN) * sign;
@@ -267,7 +267,7 @@ const DATE_FUNCTIONS: readonly [string, ValueFunction][] = [
   ['year', date((moment) => moment.getUTCFullYear())],
 ];
 
-/** Functions that compute each value by itself: arithmetic, rounding, parts of dates. */
+/** The functions that transform each value independently: arithmetic, rounding and date parts. */
 const VALUE_FUNCTIONS: ReadonlyMap<string, ValueFunction> = new Map<string, ValueFunction>([
   ...(
     [
@@ -303,7 +303,10 @@ const VALUE_FUNCTIONS: ReadonlyMap<string, ValueFunction> = new Map<string, Valu
   ...DATE_FUNCTIONS,
 ]);
 
-/** Rounds to a multiple of the unit; halves go up. The inverse of the unit keeps 0.1 and the like exact. */
+/**
+ * Rounds to a multiple of the unit, with halves rounded up. Using the inverse of the unit keeps units such as 0.1
+ * exact.
+ */
 function round(value: number, [unit = 1]: readonly number[]): number {
   const inverse = 1 / unit;
   return Math.floor(value * inverse + 0.5) / inverse;

@@ -1,4 +1,4 @@
-/** Checks whether the parts of an expression fit together: types, numbers of arguments, clauses for matching. */
+/** Type-checks an expression: operand types, argument counts and vector matching clauses. */
 import { ExpressionProblem } from './problems.ts';
 import { SIGNATURES } from './signatures.ts';
 import { bare, COMPARISONS, type Expression, isOneOf, SET_OPERATORS, type ValueType } from './tree.ts';
@@ -32,7 +32,7 @@ export function typeOf(expression: Expression): ValueType {
   }
 }
 
-/** Checks one node, whose parts are checked already. @throws ExpressionProblem */
+/** Checks one node whose children have already been checked. @throws ExpressionProblem */
 export function check(node: Expression, text: string): void {
   const fail = (part: Expression, message: string): never => {
     throw new ExpressionProblem(text, part.from, message);

@@ -16,14 +16,14 @@ export interface Context {
   readonly source: Source;
   readonly limits: QueryLimits;
   readonly budget: Budget;
-  /** The times of the whole query, for `@ start()` and `@ end()`. */
+  /** The time range of the whole query, for `@ start()` and `@ end()`. */
   readonly times: Times;
-  /** The nodes that did not answer. */
+  /** The cluster nodes that did not respond. */
   readonly missing: Set<string>;
   readonly warnings: Set<string>;
   /** Evaluates an expression of type instant vector. */
   vector(expression: Expression, grid: Grid): Promise<Row[]>;
-  /** Evaluates an expression of type scalar: one number a step. */
+  /** Evaluates an expression of type scalar, giving one value per step. */
   scalar(expression: Expression, grid: Grid): Promise<Float64Array>;
 }
 
@@ -36,7 +36,10 @@ export function warnOfQuantile(values: Float64Array, context: Context): void {
 /** The number of cells that are computed between two clock checks. */
 const CELLS_A_SLICE = 200_000;
 
-/** The limits of one query while it runs: the numbers that it holds at once, its time, and its turns of the event loop. */
+/**
+ * Enforces the limits of a running query: how many values it holds at once, how long it runs, and how long it may block
+ * the event loop.
+ */
 export class Budget {
   readonly #limits: QueryLimits;
   readonly #slices: Slices;
@@ -49,7 +52,7 @@ export class Budget {
     this.#beganMs = limits.clock.monotonicMs();
   }
 
-  /** Counts numbers that the query holds from now on. @throws QueryProblem when there are too many */
+  /** Adds to the number of values that the query holds. @throws QueryProblem if there are too many */
   hold(numbers: number): void {
     this.#numbers += numbers;
     if (this.#numbers > this.#limits.samplesMax)
@@ -64,14 +67,17 @@ export class Budget {
     this.#numbers -= numbers;
   }
 
-  /** Call it after each piece of work. It returns undefined while the turn may continue, so that short queries need no promises. */
+  /**
+   * Yields to the event loop when due. Call it after each piece of work. It returns undefined if no pause is due, so
+   * that short queries need no promises.
+   */
   pause(cells: number): Promise<void> | undefined {
     if (!this.#slices.isOver(cells)) return undefined;
     this.check();
     return this.#slices.next();
   }
 
-  /** @throws QueryProblem when the query was canceled or has taken too long */
+  /** Checks that the query may continue. @throws QueryProblem if it was canceled or has timed out */
   check(): void {
     const { clock, signal, timeoutMs } = this.#limits;
     if (signal?.aborted) throw new QueryProblem('canceled', 'query was canceled in expression evaluation');
@@ -80,22 +86,22 @@ export class Budget {
   }
 }
 
-/** The limits of what one query may cost. */
+/** The resource limits of one query. */
 export interface QueryLimits {
   /** The clock for the timeout, and for letting other work run during long queries. */
   clock: Clock;
-  /** Cancels the query, for instance when the client went away. */
+  /** Cancels the query, for instance when the client disconnects. */
   signal?: AbortSignal;
-  /** The most numbers that one query may hold at once: samples read and points computed. */
+  /** The maximum number of values that one query may hold at once, counting samples read and points computed. */
   samplesMax: number;
-  /** The most series that one selector may find. */
+  /** The maximum number of series that one selector may match. */
   seriesMax: number;
-  /** The most points of a range query for each series. */
+  /** The maximum number of points per series in a range query. */
   stepsMax: number;
   timeoutMs: number;
-  /** The time that a selector looks back for the newest sample. */
+  /** How far back a selector looks for the newest sample. */
   lookbackMs: number;
-  /** The step of a subquery that names none: the usual interval of rules. */
+  /** The step of a subquery that specifies none, which is the default rule interval. */
   subqueryStepMs: number;
 }
 

@@ -1,6 +1,7 @@
 /**
- * Evaluates a tree for all steps of a query at once: each part of the expression gives rows (vector) or one number a step (scalar).
- * Owns: the walk through the tree.
+ * Evaluates a syntax tree for all steps of a query at once. Each subexpression yields rows (vector) or one value per
+ * step (scalar).
+ * Owns: the tree traversal.
  * Read next: read-series.ts (reads the series), operators.ts (operators between vectors), call.ts (functions).
  */
 import { aggregate, countValues, streamed } from './aggregate.ts';
@@ -26,7 +27,7 @@ import {
 } from './tree.ts';
 import { type Grid, secondsOf } from './windows.ts';
 
-/** The context without its evaluator. */
+/** The evaluation context without its `vector` and `scalar` functions. */
 export type Shared = Omit<Context, 'vector' | 'scalar'>;
 
 /** Creates the context of a whole query. */
@@ -34,7 +35,7 @@ export function createContext(shared: Shared): Context {
   return partsOf(shared).context;
 }
 
-/** Creates the evaluator for the parts of one node; `done` releases the budget that their results hold. */
+/** Creates the context for evaluating the children of one node. `done` releases the budget that their results hold. */
 function partsOf(shared: Shared): { context: Context; done: () => void } {
   let cells = 0;
   const context: Context = {
@@ -122,7 +123,7 @@ async function scalarCall(
 async function binary(node: Binary, grid: Grid, context: Context): Promise<Row[]> {
   const { operator, bool, matching } = node;
   const { steps } = grid;
-  // Both sides are evaluated at once, so that other nodes are asked for both at the same time.
+  // Both sides are evaluated concurrently, so that the requests to other nodes run in parallel.
   if (typeOf(node.left) === 'scalar' || typeOf(node.right) === 'scalar') {
     const vector = typeOf(node.left) === 'scalar' ? 'right' : 'left';
     const [rows, scalar] = await Promise.all([

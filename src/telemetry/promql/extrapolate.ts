@@ -1,29 +1,35 @@
 /**
- * rate, increase and delta of all steps of a series at once. The edges of the windows depend on the times only, which many series share, so
- * that a step costs two values of the series and a few operations.
+ * Computes rate, increase and delta for all steps of a series at once. The window boundaries depend only on the
+ * timestamps, which many series share, so a step costs two values of the series and a few operations.
  * Source: promql/functions.go (extrapolatedRate) of Prometheus 3.
  */
 import type { Samples } from './read-series.ts';
 import { ABSENT } from './rows.ts';
 import type { Reading, Windows } from './windows.ts';
 
-/** By how much the increase in each window is stretched to the window's edges. Series with the same times share it. */
+/**
+ * The factors by which the increase in each window is extrapolated to the window's boundaries. Series with the same
+ * timestamps share one instance.
+ */
 export class Stretch {
-  /** The factor when both gaps are filled; for a rate, divided by the length of the window. */
+  /** The factor for each window when both gaps are extrapolated. For a rate, it is divided by the window length. */
   readonly whole: Float64Array;
   /** The largest number of samples in a window. */
   longest = 0;
-  /** The largest part of its increase by which a counter is continued to the start of a window. */
+  /** The largest fraction of its increase by which a counter is extrapolated back to the start of a window. */
   ratio = 0;
-  /** The part of a window that its samples cover, and the gaps to its edges that are filled, in seconds. */
+  /**
+   * The seconds of each window that its samples cover. The next two fields hold the extrapolated gaps to its
+   * boundaries.
+   */
   readonly #covered: Float64Array;
   readonly #toStart: Float64Array;
   readonly #toEnd: Float64Array;
   readonly #seconds: number;
 
   /**
-   * A gap to an edge that is not much larger than the usual distance of samples is covered in full, a larger one by half that distance, for the
-   * series probably begins or ends there.
+   * A gap to a window boundary that is not much larger than the average sample interval is extrapolated in full. A
+   * larger gap is extrapolated by only half an interval, because the series probably starts or ends there.
    */
   constructor(
     { times, counts }: Pick<Samples, 'times' | 'counts'>,
@@ -55,7 +61,7 @@ export class Stretch {
     }
   }
 
-  /** The factor for a counter, which is not continued to where it would have been negative. */
+  /** Returns the factor for a counter, which is never extrapolated below zero. */
   factor(step: number, first: number, increase: number): number {
     const covered = this.#covered[step] ?? 0;
     const toStart = this.#toStart[step] ?? 0;
@@ -74,7 +80,10 @@ function sumAfter(numbers: Float64Array, from: number, last: number): number {
   return sum;
 }
 
-/** Computes all steps of one series; a step without a result is ABSENT. The result is written to `room` if that is given. */
+/**
+ * Computes all steps of one series. A step without a result is `ABSENT`. The result is written to the buffer `room` if
+ * one is given.
+ */
 export type SeriesFunction = (series: Samples, windows: Windows, room?: Float64Array) => Float64Array;
 
 export interface Extrapolation {
@@ -88,7 +97,7 @@ export const EXTRAPOLATED: ReadonlyMap<string, Extrapolation> = new Map([
   ['delta', { isCounter: false, isRate: false }],
 ]);
 
-/** Returns a function that computes all steps of one series after the other. */
+/** Returns a function that computes all steps of a series, to be called for one series after another. */
 export function extrapolator({ isCounter, isRate }: Extrapolation, reading: Reading): SeriesFunction {
   let known: { windows: Windows; stretch: Stretch } | undefined;
   const seconds = isRate ? reading.rangeMs / 1000 : 1;

@@ -1,4 +1,4 @@
-/** Writes an expression as tidy text, as `/api/v1/format_query` gives it: on one line if it fits, else indented. */
+/** Pretty-prints an expression as `/api/v1/format_query` does: on one line if it fits, otherwise indented. */
 import { durationText, valueText } from './literals.ts';
 import type { Aggregate, Binary, Expression, Selector, Shift } from './tree.ts';
 import { readExpression } from './read.ts';

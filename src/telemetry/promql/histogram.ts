@@ -3,7 +3,7 @@ import { ABSENT, absentRow, isEmpty, keyOf, NAME, type Row, without } from './ro
 
 interface Buckets {
   labels: Row['labels'];
-  /** The upper bounds, in rising order. */
+  /** The upper bounds, in ascending order. */
   bounds: number[];
   rows: Float64Array[];
 }
@@ -12,7 +12,10 @@ const NOT_OF_HISTOGRAM: ReadonlySet<string> = new Set([NAME, 'le']);
 /** Counts that differ by less than this, relative to their sum, differ by rounding only. */
 const ROUNDING = 1e-12;
 
-/** Calls `compute` with the bounds and counts of one histogram at one step. The counts rise, and no bound occurs twice. */
+/**
+ * Calls `compute` with the bounds and counts of each histogram at each step. The counts never decrease, and no bound
+ * occurs twice.
+ */
 export function ofHistograms(
   rows: readonly Row[],
   steps: number,
@@ -67,7 +70,8 @@ function boundOf(text: string): number | undefined {
 }
 
 /**
- * Makes the counts rise: scrapes of several programs do not happen at one moment, so counts can seem to fall from one bound to the next.
+ * Makes the counts monotonic. Programs are not scraped at the same instant, so counts can appear to fall from one bound
+ * to the next.
  */
 function rising(counts: number[]): void {
   let before = counts[0] ?? 0;

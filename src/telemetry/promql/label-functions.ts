@@ -3,7 +3,10 @@ import { compileRegexp, type Regexp, RegexpProblem } from '#src/base/re2.ts';
 import { QueryProblem } from './problems.ts';
 import { joined, keyOf, type Row, withLabel } from './rows.ts';
 
-/** Sets the target label if the whole source value matches. In the replacement `$1` and `$name` stand for groups. */
+/**
+ * Sets the target label if the whole source value matches. In the replacement, `$1` and `$name` refer to capture
+ * groups.
+ */
 export function labelReplace(
   rows: readonly Row[],
   [target = '', replacement = '', source = '', pattern = '']: readonly string[],
@@ -31,7 +34,10 @@ export function labelReplace(
   );
 }
 
-/** Fills in the groups. In Go's form `$1x` is the group "1x", which does not exist and gives nothing. */
+/**
+ * Substitutes capture groups. As in Go, `$1x` refers to a group named "1x", which does not exist and expands to
+ * nothing.
+ */
 function expand(template: string, groups: string[] | undefined, names: readonly string[]): string | undefined {
   if (groups === undefined) return undefined;
   return template.replace(/\$(?:\$|\{(\w+)\}|(\w+))/g, (whole, braced?: string, plain?: string) => {

@@ -1,4 +1,4 @@
-/** Numbers, durations and strings as PromQL writes them: much as Go does. */
+/** Parses and formats PromQL numbers, durations and strings, whose syntax is close to Go's. */
 
 const UNIT_MS: Record<string, number> = {
   ms: 1,
@@ -10,7 +10,7 @@ const UNIT_MS: Record<string, number> = {
   y: 31_536_000_000,
 };
 
-/** Reads `1h30m` as milliseconds; the result is undefined when the text is no duration with units. */
+/** Parses a duration such as `1h30m` into milliseconds. Returns undefined if the text is not a duration with units. */
 export function durationMs(text: string): number | undefined {
   if (!/^(\d+y)?(\d+w)?(\d+d)?(\d+h)?(\d+m)?(\d+s)?(\d+ms)?$/.test(text) || text === '') return undefined;
   let ms = 0;
@@ -32,7 +32,7 @@ export function numberOf(text: string): number | undefined {
   return Number.isNaN(value) ? undefined : sign * value;
 }
 
-/** Writes a value as the HTTP API does: `NaN`, `+Inf`, and exponents of two digits as Go has them. */
+/** Formats a value as the HTTP API does: `NaN`, `+Inf`, and two-digit exponents as in Go. */
 export function valueText(value: number): string {
   if (value === Infinity) return '+Inf';
   if (value === -Infinity) return '-Inf';
@@ -61,7 +61,7 @@ export function durationText(ms: number): string {
   let text = ms < 0 ? '-' : '';
   for (const unit of ['y', 'w', 'd', 'h', 'm', 's', 'ms']) {
     const size = UNIT_MS[unit] ?? 1;
-    // Years and weeks are used only where they leave no rest: 8d is clearer than 1w1d.
+    // Years and weeks are used only if they leave no remainder: 8d is clearer than 1w1d.
     if ((unit === 'y' || unit === 'w') && rest % size !== 0) continue;
     const count = Math.floor(rest / size);
     if (count > 0) text += `${count}${unit}`;

@@ -1,4 +1,4 @@
-/** Operators between two vectors: they find the elements that belong together, and report when that is not clear. */
+/** Operators between two vectors. They pair up matching elements, and report ambiguous matches. */
 import { combine, dropsName } from './operators.ts';
 import { QueryProblem } from './problems.ts';
 import {
@@ -21,7 +21,7 @@ import type { Arithmetic, Comparison, Matching, SetOperator } from './tree.ts';
 
 const EQUAL: Matching = { on: false, labels: [], many: undefined, include: [] };
 
-/** Elements match when these keys are equal. */
+/** Returns the function that computes a row's matching key. Elements match when their keys are equal. */
 function signature(matching: Matching): (row: Row) => string {
   if (matching.on) return ({ labels }) => keyWith(labels, matching.labels);
   const ignored = new Set([...matching.labels, NAME]);
@@ -76,7 +76,7 @@ export interface VectorOperation {
   readonly steps: number;
 }
 
-/** Combines the elements that match. @throws QueryProblem when an element has several partners */
+/** Combines the matching elements of two vectors. @throws QueryProblem if an element has several matches */
 export function combineVectors(operation: VectorOperation, left: readonly Row[], right: readonly Row[]): Row[] {
   const { matching = EQUAL, steps } = operation;
   if (left.length === 0 || right.length === 0) return [];
@@ -97,7 +97,7 @@ export function combineVectors(operation: VectorOperation, left: readonly Row[],
   return results.rows();
 }
 
-/** Refuses duplicates: the side of the one has at most one element for each signature and step. */
+/** Rejects duplicates: the "one" side of the match may have at most one element for each signature and step. */
 function refuseTwins(group: readonly Row[], both: Uint8Array, matching: Matching): void {
   if (group.length < 2) return;
   const seen: (Row | undefined)[] = [];
@@ -126,7 +126,7 @@ class Results {
   readonly #matching: Matching;
   readonly #compute: (left: number, right: number) => number;
   readonly #byKey = new Map<string, Row & { signatures: string[] }>();
-  /** For one-to-one matching: the steps at which a left element has met its partner, by signature. */
+  /** For one-to-one matching, the steps at which a left element has already been matched, keyed by signature. */
   readonly #met = new Map<string, Uint8Array>();
 
   constructor(operation: VectorOperation, matching: Matching) {

@@ -34,7 +34,7 @@ export function combine(operator: Arithmetic | Comparison, bool: boolean): Compu
   return (left, right) => (holds(left, right) ? left : ABSENT);
 }
 
-/** Whether the result is another metric than the operand, and so loses its name. */
+/** Whether an operator drops the metric name, because its result is a different metric than the operand. */
 export function dropsName(operator: Arithmetic | Comparison, bool: boolean): boolean {
   return bool || !isOneOf(COMPARISONS, operator);
 }
@@ -43,11 +43,14 @@ export interface ScalarOperation {
   readonly operator: Arithmetic | Comparison;
   readonly bool: boolean;
   readonly scalar: Float64Array;
-  /** The side on which the vector stands. */
+  /** The side of the operator that the vector is on. */
   readonly vector: 'left' | 'right';
 }
 
-/** A comparison keeps the value of the vector, on whichever side it stands. */
+/**
+ * Applies an operator between a vector and a scalar. A comparison keeps the vector's value, whichever side the vector
+ * is on.
+ */
 export function withScalar({ operator, bool, scalar, vector }: ScalarOperation, rows: readonly Row[]): Row[] {
   const compute = combine(operator, bool);
   const filters = !bool && isOneOf(COMPARISONS, operator);

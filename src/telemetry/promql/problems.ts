@@ -1,4 +1,4 @@
-/** The errors of queries, in the words of Prometheus' HTTP API. */
+/** Query errors, classified as in Prometheus' HTTP API. */
 
 /**
  * bad_data: the query or a parameter is wrong. execution: the query cannot be evaluated on these series. timeout and canceled: the query
@@ -16,7 +16,7 @@ export class QueryProblem extends Error {
   }
 }
 
-/** Thrown when the text is no valid expression. The message begins with line and column, counted from 1. */
+/** Thrown when the text is not a valid expression. The message starts with the line and column, counted from 1. */
 export class ExpressionProblem extends QueryProblem {
   readonly line: number;
   readonly column: number;

@@ -1,7 +1,8 @@
 /**
- * PromQL, the query language of Prometheus, for series of floats. Semantics are those of Prometheus 3: a range leaves out its left edge.
- * Owns: reading, evaluation and formatting of expressions.
- * Never: the store; samples are read through a `Source` only.
+ * PromQL, the query language of Prometheus, for float series. The semantics are those of Prometheus 3, in which a range
+ * excludes its left boundary.
+ * Owns: parsing, evaluation and formatting of expressions.
+ * Never: the store; samples are read only through a `Source`.
  * Read next: read.ts (text → tree), evaluate.ts (tree → rows), call.ts (functions).
  */
 import { RegexpProblem } from '#src/base/re2.ts';
@@ -27,12 +28,12 @@ export type QueryTime = { timeMs: number } | { startMs: number; endMs: number; s
 
 export type Answer = QueryResult & {
   warnings: string[];
-  /** The nodes that did not answer: their series may be missing. */
+  /** The nodes that did not respond, whose series may be missing. */
   missing: string[];
 };
 
 /**
- * Evaluates a query, which may be read already, as those of rules are.
+ * Evaluates a query, given as text or, as for rules, already parsed.
  * @throws QueryProblem with the error type of Prometheus' HTTP API
  */
 export async function evaluate(
@@ -111,7 +112,7 @@ async function resultOf(
   }
 }
 
-/** The samples themselves, which an instant query for `x[5m]` returns. */
+/** Returns the raw samples, as an instant query for `x[5m]` does. */
 async function samplesOf(node: Expression, grid: Grid, context: Context): Promise<QueryResult> {
   if (node.type !== 'selector' && node.type !== 'subquery') throw new Error(`${node.type} is no range`);
   const reading = rangeReading(node, grid, context);

@@ -1,12 +1,15 @@
 /**
- * Functions of the samples in a window, such as `max_over_time(x[1h])`. Each gives one number, or ABSENT.
- * Read next: histogram.ts (rate, increase and delta).
+ * Functions of the samples in a window, such as `max_over_time(x[1h])`. Each returns one number, or `ABSENT`.
+ * Read next: extrapolate.ts (rate, increase and delta).
  */
 import { QueryProblem } from './problems.ts';
 import { ABSENT } from './rows.ts';
 import { meanOf, quantileOf, Sum, varianceOf } from './sums.ts';
 
-/** The samples of one window, from index `from` to before `to`; there is at least one. The object is used again for the next window. */
+/**
+ * The samples of one window, from index `from` up to but excluding `to`. There is at least one. The object is reused
+ * for the next window.
+ */
 export interface Window {
   times: Float64Array;
   values: Float64Array;
@@ -14,9 +17,9 @@ export interface Window {
   to: number;
   startMs: number;
   endMs: number;
-  /** The step of the query, which an offset does not move. */
+  /** The time of the query step, which an `offset` does not shift. */
   stepMs: number;
-  /** True when a value anywhere in the series is below the one before: only then can a counter have begun again. */
+  /** True if any value in the series is lower than the previous one. Only then can a counter have been reset. */
   falls: boolean;
   /** The scalar arguments at this step. */
   args: number[];
@@ -58,7 +61,7 @@ export const OF_EDGES: ReadonlySet<string> = new Set([
 /** The functions that keep the metric's name. */
 export const NAME_KEEPERS: ReadonlySet<string> = new Set(['first_over_time', 'last_over_time']);
 
-/** The difference between the last two samples: by second for a counter, else as it is. */
+/** Returns the difference between the last two samples: per second for a counter, otherwise absolute. */
 function lastDifference({ times, values, from, to }: Window, isCounter: boolean): number {
   if (to - from < 2) return ABSENT;
   const last = values[to - 1] ?? 0;
@@ -117,7 +120,7 @@ function resets({ values, from, to, falls }: Window): number {
   return count;
 }
 
-/** The straight line through the samples by least squares: its slope by second, and its value at `zeroMs`. */
+/** Fits a least-squares line through the samples, and returns its slope per second and its value at `zeroMs`. */
 function line({ times, values, from, to }: Window, zeroMs: number): { slope: number; value: number } {
   const first = values[from] ?? 0;
   if (values.subarray(from, to).every((value) => value === first))

@@ -1,4 +1,4 @@
-/** Reads the parts of the grammar that need no tree of ours: durations, and the refusal of experimental syntax. */
+/** Parser helpers that need no syntax tree of Kontiki's own: parsing durations, and rejecting experimental syntax. */
 import type { SyntaxNode } from '@lezer/common';
 import { numberOf } from './literals.ts';
 import { ExpressionProblem } from './problems.ts';

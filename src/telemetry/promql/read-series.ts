@@ -13,13 +13,16 @@ export interface Samples {
   readonly unnamed?: number | undefined;
   readonly times: Float64Array;
   readonly values: Float64Array;
-  /** True when a value anywhere in the series is below the one before. */
+  /** True if any value in the series is lower than the previous one. */
   readonly falls: boolean;
-  /** Present when samples were left out: for each that is there, their number since the one before, itself included. */
+  /**
+   * Present if samples were omitted. For each remaining sample, the number of original samples since the previous one,
+   * including itself.
+   */
   readonly counts?: Float64Array | undefined;
   /**
-   * For each sample, the sum of the values after which a counter began again since the one before. Only a reader of edges gets them, and only if a
-   * value is below the one before.
+   * For each sample, the sum of the counter values lost to resets since the previous sample. Present only when reading
+   * window edges, and only if the series has a reset.
    */
   readonly losses?: Float64Array | undefined;
 }
@@ -36,7 +39,7 @@ function readingOf(shift: Shift, rangeMs: number, grid: Grid, times: Times): Rea
   };
 }
 
-/** Finds the series of a selector, in the time that any step reads. */
+/** Selects the series of a selector over the time range that all steps together read. */
 export async function select(
   selector: Selector,
   reading: Reading,
@@ -81,7 +84,10 @@ async function newest(selector: Selector, grid: Grid, context: Context, what: 'v
   return rows;
 }
 
-/** Takes the series that have a value at any step, one at a time. With `room`, their numbers are gone when the next one is read. */
+/**
+ * A consumer of series, called once for each series that has a value at any step. If the buffer `room` is given, the
+ * values are overwritten when the next series is read.
+ */
 export interface Taking {
   take: (series: { labels: Labels; unnamed?: number | undefined }, values: Float64Array) => void;
   room?: Float64Array;
@@ -114,8 +120,8 @@ export async function eachNewest(
 }
 
 /**
- * Reads `x[5m]` or `x[1h:5m]`. The values of a series are gone when the next one is read. A reader that `needs` only the edges of the windows may
- * get series without their other samples.
+ * Reads `x[5m]` or `x[1h:5m]`. The values of a series are overwritten when the next one is read. A caller that `needs`
+ * only the window edges may get series without their other samples.
  */
 export async function readRanges(
   node: Selector | Subquery,
@@ -141,7 +147,7 @@ export function rangeReading(node: Selector | Subquery, grid: Grid, context: Con
   return readingOf(node.shift, node.rangeMs ?? 0, grid, context.times);
 }
 
-/** The steps of a subquery are multiples of its step since 1970, whenever the query begins. */
+/** Returns the steps of a subquery. They are multiples of its step since 1970, regardless of when the query starts. */
 function innerGrid({ firstMs, stepMs, steps, rangeMs }: Reading, innerMs: number): Grid {
   const startMs = (Math.floor((firstMs - rangeMs) / innerMs) + 1) * innerMs;
   const endMs = firstMs + (steps - 1) * stepMs;
@@ -153,7 +159,7 @@ function* samplesOf(all: readonly Series[], needs: 'all' | 'edges'): Generator<S
   for (const series of all) yield samplesIn(series, needs, rooms);
 }
 
-/** Reads one series. The rooms hold its values and losses, until they are used again. */
+/** Reads one series. The two buffers hold its values and losses until they are reused. */
 export function samplesIn(series: Series, needs: 'all' | 'edges', [room, lossesRoom]: readonly [Room, Room]): Samples {
   const { labels, unnamed, times, counts } = series;
   const values = series.valuesIn?.(room) ?? series.values;

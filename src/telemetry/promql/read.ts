@@ -1,6 +1,7 @@
 /**
- * Reads text into a tree. The grammar is Prometheus' own; this file turns its nodes into ours, and its error marks into messages.
- * Owns: the limits of length and depth.
+ * Parses PromQL text into a tree. The grammar is Prometheus' own. This file converts its nodes into Kontiki's, and its
+ * error markers into messages.
+ * Owns: the limits on length and depth.
  * Read next: tree.ts, check.ts.
  */
 import type { SyntaxNode, Tree } from '@lezer/common';
@@ -18,7 +19,7 @@ import type { Expression, Matching, Operator, Selector, Shift, Subquery } from '
 
 /** The longest expression, in UTF-16 units. The longest rules in use have a few thousand. */
 const LENGTH_MAX = 200_000;
-/** The deepest nesting: all steps below walk the parts by recursion. */
+/** The maximum nesting depth, because all later stages walk the tree recursively. */
 const DEPTH_MAX = 500;
 
 /** Reads and checks an expression. @throws ExpressionProblem, whose message begins with line and column */
@@ -254,7 +255,7 @@ class Reader {
       bool: all.some((part) => part.name === 'BoolModifier'),
       matching: clause === undefined ? undefined : this.#matching(clause),
     };
-    // The grammar takes the sign into the number, but -2^2 is -(2^2).
+    // The grammar treats the sign as part of the number, but -2^2 is -(2^2).
     if (made.operator === '^' && made.left.type === 'number' && /^[+-]/.test(made.left.text)) {
       const { text, from, to } = made.left;
       const plain = text.slice(1).trimStart();

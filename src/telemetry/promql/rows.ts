@@ -1,12 +1,15 @@
 /**
- * The rows that a query computes with: for each series one number a step, all steps at once. A step without a sample holds `ABSENT`. Labels
- * are compared by keys: names and values in the order of the names.
+ * The rows that a query computes with: one row per series, with one value per step. A step without a sample holds
+ * `ABSENT`. Label sets are compared by keys, which list names and values sorted by name.
  */
 import { keyOf } from '../series/labels.ts';
 import { type Labels, STALE } from '../series/series.ts';
 import { QueryProblem } from './problems.ts';
 
-/** The number for a step without a value. It is the stale marker, which has the same meaning; no computation gives it. */
+/**
+ * The value of a step that has no sample. It is the staleness marker, which has the same meaning and which no
+ * computation produces.
+ */
 export const ABSENT = STALE;
 
 export interface Row {
@@ -18,14 +21,17 @@ export { keyOf };
 export const NAME = '__name__';
 const VALUE_END = '\u0001';
 
-/** The key of some labels only; a missing one counts as empty. `names` must be the same list for all keys that are compared. */
+/**
+ * Returns a key built from only the given labels. A missing label counts as empty. `names` must be the same list for
+ * all keys that are compared.
+ */
 export function keyWith(labels: Labels, names: readonly string[]): string {
   let key = '';
   for (const name of names) key += (labels[name] ?? '') + VALUE_END;
   return key;
 }
 
-/** The key of all labels but some. */
+/** Returns a key built from all labels except the given ones. */
 export function keyWithout(labels: Labels, names: ReadonlySet<string>): string {
   return keyOf(without(labels, names));
 }
@@ -64,9 +70,9 @@ export function labelsText(labels: Labels): string {
 const NAME_ONLY: ReadonlySet<string> = new Set([NAME]);
 
 /**
- * Removes the metric's name, as most functions do.
- * @param apart two series that are the same without it are an error even if they never have a value at one step
- * @throws QueryProblem when two series are the same without it
+ * Removes the metric name, as most functions do.
+ * @param apart if true, two series that become identical are an error even if they never have a value at the same step
+ * @throws QueryProblem if two series become identical
  */
 export function unnamed(rows: readonly Row[], apart = false): Row[] {
   const name = rows[0]?.labels[NAME];
@@ -78,7 +84,10 @@ export function unnamed(rows: readonly Row[], apart = false): Row[] {
   return merged;
 }
 
-/** @throws QueryProblem when two series differ only by the metric's name, which the result does not have */
+/**
+ * Checks that series stay distinct without their metric name, which the result drops. @throws QueryProblem if two
+ * differ only by name
+ */
 export function refuseSameUnnamed(all: readonly { labels: Labels; unnamed?: number | undefined }[]): void {
   const name = all[0]?.labels[NAME];
   if (all.every(({ labels }) => labels[NAME] === name)) return;
@@ -91,7 +100,7 @@ export function refuseSameUnnamed(all: readonly { labels: Labels; unnamed?: numb
   if (keys.size < all.length) throw sameLabels();
 }
 
-/** Joins rows with equal labels. @throws QueryProblem when two of them have a value at one step */
+/** Merges rows with equal labels. @throws QueryProblem if two of them have a value at the same step */
 export function joined(rows: readonly Row[]): Row[] {
   const byKey = new Map<string, Row>();
   for (const row of rows) {

@@ -60,7 +60,7 @@ const NATIVE =
   'reads native histograms, which this store does not keep; for a classic histogram use its series _bucket, _count and _sum';
 const EXPERIMENT = 'is an experiment of Prometheus and not supported here';
 
-/** The reasons why functions that Prometheus has are not here. */
+/** The reasons why some of Prometheus' functions are not supported, keyed by function name. */
 export const MISSING: ReadonlyMap<string, string> = new Map([
   ...['histogram_avg', 'histogram_count', 'histogram_sum', 'histogram_stddev', 'histogram_stdvar'].map(
     (name): [string, string] => [name, NATIVE],

@@ -1,6 +1,7 @@
 /**
- * `sum by (…) (rate(x[5m]))` and others of this form. Counters with the same times are added up sample by sample, and their windows are
- * computed once for the sum: no row is kept for a series, and most series are never evaluated individually.
+ * A fast path for `sum by (…) (rate(x[5m]))` and similar queries. Counters with the same timestamps are added sample by
+ * sample, and the windows are computed once for the sum. No row is kept per series, and most series are never evaluated
+ * individually.
  */
 import { Room, type Counters, type Labels, type Series } from '../series/series.ts';
 import type { Context } from './context.ts';
@@ -13,7 +14,7 @@ import { type Grid, type Reading, type Windows, windowsOf } from './windows.ts';
 
 /** How many numbers are read between two clock checks. */
 const CELLS_A_TURN = 200_000;
-/** The most numbers in the sums of all groups. */
+/** The maximum number of values in the sums of all groups. */
 const SUMS_MAX = 2_000_000;
 
 interface Group {
@@ -21,7 +22,9 @@ interface Group {
   readonly totals: Totals;
 }
 
-/** Returns undefined for an expression of another form. */
+/**
+ * Evaluates an aggregation over a range function by the fast path. Returns undefined for any other form of expression.
+ */
 export async function summedRanges(
   { operator, without, labels, body }: Aggregate,
   grid: Grid,
@@ -72,13 +75,13 @@ export async function summedRanges(
   })).filter(({ values }) => !isEmpty(values));
 }
 
-/** Series with the same times, and the group of each. */
+/** Series with the same timestamps, and the aggregation group of each. */
 interface Alike {
   readonly series: Series[];
   readonly groups: Group[];
 }
 
-/** Adds up the counters that can be, and returns the others. */
+/** Sums the counters that qualify for the fast path, and returns the remaining series. */
 async function addedUp(
   alike: Alike,
   { reading, seconds, context, seen }: { reading: Reading; seconds: number; context: Context; seen: Series[] },
@@ -89,7 +92,7 @@ async function addedUp(
   const whole = first.counters.wholeTimes(first.place ?? 0);
   const { length } = whole.times;
   const count = new Set(groups).size;
-  // A sum costs about as much as a series.
+  // Evaluating a sum costs about as much as evaluating a series, so summing pays off only with few groups.
   if (count * 2 > series.length || count * length > SUMS_MAX) return alike;
   context.budget.hold(count * length);
   const windows = windowsOf(whole.times, reading);
@@ -146,12 +149,12 @@ function addMembers(
 
 /** The sum of some counters with the same times. */
 class Sums {
-  /** For each sample, the sum of the increases since the one before. */
+  /** For each sample, the summed increase since the previous sample. */
   readonly increases: Float64Array;
   members = 0;
   readonly #stretch: Stretch;
   readonly #windows: Windows;
-  /** For each step, what the counters near zero are stretched less than the others. */
+  /** For each step, the correction for counters near zero, which are extrapolated less than the others. */
   #less: Float64Array | undefined;
 
   constructor(length: number, stretch: Stretch, windows: Windows) {

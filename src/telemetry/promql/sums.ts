@@ -1,4 +1,7 @@
-/** Sums, and the statistics made of them, with the error of each addition carried along (Kahan, in the variant of Neumaier). */
+/**
+ * Compensated sums, and the statistics built on them. The rounding error of each addition is carried along (Kahan
+ * summation, Neumaier's variant).
+ */
 
 /** Adds without losing the low bits of long sums. */
 export class Sum {
@@ -38,7 +41,7 @@ export function varianceOf(values: Float64Array, from: number, to: number): numb
   return squares.total / (to - from);
 }
 
-/** The φ-quantile, between the two nearest values in proportion. It sorts `values`. */
+/** Returns the φ-quantile, interpolated linearly between the two nearest values. Sorts `values` in place. */
 export function quantileOf(phi: number, values: Float64Array): number {
   if (values.length === 0 || Number.isNaN(phi)) return NaN;
   if (phi < 0) return -Infinity;

@@ -1,9 +1,9 @@
-/** Explains in words why a text cannot be read: the grammar only marks where it stopped. */
+/** Builds a readable message for a syntax error. The grammar only marks where parsing stopped. */
 import { MISSING, SIGNATURES } from './signatures.ts';
 
 const PAIRS: Record<string, string> = { ')': '(', ']': '[', '}': '{' };
 
-/** Returns the message and `at`, the place where it points, which can be before the mark. */
+/** Returns the message and its position `at`, which may be before the error marker. */
 export function syntaxMessage(text: string, mark: number): { at: number; message: string } {
   const open = unclosed(text);
   const rest = text.slice(mark);

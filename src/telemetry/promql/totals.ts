@@ -1,4 +1,4 @@
-/** Sums rows at each step, one at a time, with the error of each addition carried along. */
+/** Sums rows step by step, one row at a time, carrying along the rounding error of each addition. */
 import { ABSENT } from './rows.ts';
 
 export class Totals {
@@ -8,12 +8,12 @@ export class Totals {
 
   constructor(steps: number) {
     this.counts = new Int32Array(steps);
-    // A minus before zero stays only if nothing else was added.
+    // Start with -0, so that the sum is -0 only if nothing but -0 was added.
     this.#totals = new Float64Array(steps).fill(-0);
     this.#lost = new Float64Array(steps);
   }
 
-  /** `members`: the number of series of which `values` is the sum. */
+  /** Adds a row. `members` is the number of series that `values` is the sum of. */
   add(values: Float64Array, members = 1): void {
     const { counts } = this;
     const totals = this.#totals;

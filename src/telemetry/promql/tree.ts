@@ -1,12 +1,12 @@
 /**
- * An expression as a tree.
- * Read next: read.ts (makes the tree), check.ts (checks its types), evaluate.ts (evaluates it).
+ * The syntax tree of a PromQL expression.
+ * Read next: read.ts (builds the tree), check.ts (checks its types), evaluate.ts (evaluates it).
  */
 import type { Matcher } from '../series/series.ts';
 
 export type ValueType = 'scalar' | 'vector' | 'matrix' | 'string';
 
-/** The place of a part in the text, in UTF-16 units. */
+/** The position of a node in the query text, in UTF-16 units. */
 interface Placed {
   readonly from: number;
   readonly to: number;
@@ -15,7 +15,7 @@ interface Placed {
 /** The time of `@ 1700000000`, `@ start()` or `@ end()`. */
 export type FixedTime = { type: 'time'; ms: number } | { type: 'start' } | { type: 'end' };
 
-/** Moves the time at which series are read. */
+/** The `offset` and `@` modifiers, which change the time at which series are read. */
 export interface Shift {
   offsetMs: number;
   at?: FixedTime;
@@ -47,7 +47,7 @@ export interface Subquery extends Placed {
   readonly type: 'subquery';
   readonly body: Expression;
   readonly rangeMs: number;
-  /** The step, or undefined for the usual interval of rules. */
+  /** The step, or undefined for the default rule interval. */
   readonly stepMs: number | undefined;
   readonly shift: Shift;
 }
@@ -75,9 +75,9 @@ export interface Matching {
   /** True for `on`: only these labels must be equal. False for `ignoring`: all labels but these must be equal. */
   readonly on: boolean;
   readonly labels: readonly string[];
-  /** The side with many elements for one on the other side: `left` for `group_left`. */
+  /** The "many" side of a many-to-one match, such as `left` for `group_left`. */
   readonly many: 'left' | 'right' | undefined;
-  /** The labels that the result takes from the side of the one. */
+  /** The labels that the result takes from the "one" side. */
   readonly include: readonly string[];
 }
 
@@ -87,7 +87,7 @@ export interface Binary extends Placed {
   readonly left: Expression;
   readonly right: Expression;
   readonly bool: boolean;
-  /** The clause for matching; without one, all labels must be equal. */
+  /** The vector matching clause. Without one, all labels must be equal. */
   readonly matching: Matching | undefined;
 }
 

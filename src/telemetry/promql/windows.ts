@@ -1,6 +1,6 @@
 /** Finds the samples of a series that each step reads: those after `end - range` up to `end`. */
 
-/** The moments for which a query is evaluated. */
+/** The evenly spaced timestamps at which a query is evaluated. */
 export interface Grid {
   readonly startMs: number;
   readonly stepMs: number;
@@ -12,10 +12,10 @@ export function secondsOf({ startMs, stepMs, steps }: Grid): Float64Array {
   return new Float64Array(steps).map((_, step) => (startMs + step * stepMs) / 1000);
 }
 
-/** The times at which a selector reads for each step: moved by `offset`, or fixed by `@`. */
+/** The windows that a selector reads for each step, shifted by `offset` or fixed by `@`. */
 export interface Reading {
   readonly firstMs: number;
-  /** The distance of the steps; 0 when `@` fixes the time. */
+  /** The interval between steps, or 0 if `@` fixes the time. */
   readonly stepMs: number;
   readonly steps: number;
   readonly rangeMs: number;
@@ -43,7 +43,7 @@ export function windowsOf(times: Float64Array, reading: Reading): Windows {
   return { from, to };
 }
 
-/** The index of the first time after `ms`, at `low` or behind it. */
+/** Returns the index of the first timestamp after `ms`, searching from index `low`. */
 export function firstAfter(times: Float64Array, ms: number, low = 0): number {
   // Consecutive steps are close to each other, so the search begins near `low`.
   let width = 8;
@@ -60,7 +60,10 @@ export function firstAfter(times: Float64Array, ms: number, low = 0): number {
   return low;
 }
 
-/** Series that are read together mostly have the same times, in the same array: their windows are computed once. */
+/**
+ * Returns a memoized window function. Series that are read together mostly share one array of timestamps, so their
+ * windows are computed once.
+ */
 export function rememberingWindows(reading: Reading): (times: Float64Array) => Windows {
   let known: Float64Array | undefined;
   let windows: Windows | undefined;

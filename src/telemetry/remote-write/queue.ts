@@ -12,22 +12,20 @@ export interface Queue {
   first(): { name: string; bytes: Uint8Array; samples: number } | undefined;
   remove(name: string): void;
   readonly length: number;
-  /** The samples of all requests. Those of requests from earlier releases are not known, and count as 0. */
+  /** The total number of queued samples. Requests written by earlier releases have no count, and count as 0. */
   readonly samples: number;
 }
 
-/** The number of the request, and that of its samples. */
+/** Matches a queue file name, which holds the request's sequence number and sample count. */
 const FILE = /^(\d{12})(?:-(\d+))?\.snappy$/;
 const samplesIn = (name: string): number => Number(FILE.exec(name)?.[2] ?? 0);
 
-/**
- * A queue of requests that wait to be sent, each in a file, so that a restart loses none. When there are too many, the oldest are dropped.
- */
+/** Opens the on-disk request queue. When it exceeds `bytesMax`, the oldest requests are dropped. */
 export function openQueue(directory: string, { bytesMax }: { bytesMax: number }): Queue {
   mkdirSync(directory, { recursive: true });
   const files = new Map<string, number>();
   for (const name of readdirSync(directory).toSorted()) {
-    // Other files were being written when the process died.
+    // Any other file was still being written when the process died.
     if (FILE.test(name)) files.set(name, statSync(join(directory, name)).size);
     else rmSync(join(directory, name), { recursive: true, force: true });
   }
@@ -62,7 +60,7 @@ export function openQueue(directory: string, { bytesMax }: { bytesMax: number })
           return { name, bytes: readFileSync(join(directory, name)), samples: samplesIn(name) };
         } catch (error) {
           if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-          // The file was removed from outside.
+          // The file was removed externally.
           remove(name);
         }
       }

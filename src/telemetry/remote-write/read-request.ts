@@ -4,13 +4,13 @@ import { isFault } from '#src/base/fault.ts';
 import { protobufFields, ProtobufReader } from '#src/base/protobuf.ts';
 import { STALE, STALE_NAN_BITS } from '../series/series.ts';
 
-/** The sender's mistake. */
+/** An error in the sender's request. */
 export class RequestProblem extends Error {}
 
 export interface WrittenSeries {
   labels: Record<string, string>;
   samples: { timeMs: number; value: number }[];
-  /** What is wrong with it, for users: it is not kept. */
+  /** A user-facing description of what is wrong with the series. If set, the series is not stored. */
   problem?: string;
 }
 
@@ -26,10 +26,10 @@ export interface WriteRequest {
   metadata: WrittenMetadata[];
 }
 
-/** The types of metrics, by their numbers. */
+/** The metric types, indexed by their protobuf enum value. */
 const TYPES = ['unknown', 'counter', 'gauge', 'histogram', 'gaugehistogram', 'summary', 'info', 'stateset'];
 
-/** @throws RequestProblem when the bytes are no such request. */
+/** Decodes a remote-write request. @throws RequestProblem if the bytes are not a valid request. */
 export function readWriteRequest(bytes: Uint8Array): WriteRequest {
   const found: WriteRequest = { series: [], metadata: [] };
   const reader = new ProtobufReader(bytes);
@@ -72,11 +72,11 @@ function labelOf(bytes: Uint8Array, series: WrittenSeries): void {
     else if (reader.field === 2) value = reader.text();
     else reader.skip();
   }
-  // Wrong bytes become this character, which may also stand there by right.
+  // Invalid UTF-8 decodes to U+FFFD, but that character may also occur legitimately.
   const isWrong = `${name}${value}`.includes('\uFFFD') && [...protobufFields(bytes)].some((one) => !isUtf8(one.bytes));
   if (isWrong) series.problem = 'its labels are not all UTF-8';
   if (Object.hasOwn(series.labels, name)) series.problem = `the label '${name.slice(0, 100)}' occurs twice`;
-  // An empty label equals none.
+  // An empty label is the same as a missing one.
   if (value !== '') series.labels[name] = value;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Sends stored samples to other stores as well, by Prometheus' remote write 1.0. A store that was unreachable gets the samples later, as
- * far as the queue reaches.
+ * Forwards stored samples to external stores by Prometheus' remote write 1.0. A store that was unreachable gets the
+ * samples later, up to the capacity of the queue.
  * Source: prometheus.io/docs/specs/prw/remote_write_spec.
  */
 import { createHash } from 'node:crypto';
@@ -46,7 +46,7 @@ const RETRY_MS_MAX = 60_000;
 
 export interface RemoteWriter {
   use(stores: readonly RemoteWrite[], externalLabels: Labels): void;
-  /** Takes samples that are being stored here. They are read before it returns. */
+  /** Accepts samples that are being stored locally. They are consumed before the call returns. */
   take(timeMs: number, samples: Iterable<Sample>): void;
   states(): ReceiverState[];
   /** Stops sending. Waiting requests stay in their files. */
@@ -59,7 +59,7 @@ export function createRemoteWriter(options: { directory: string; clock: Clock; l
   return {
     use(stores, externalLabels) {
       const wanted = new Map(stores.map((store) => [JSON.stringify([store, externalLabels]), store]));
-      // A sink writes its last samples into the queue that its successor opens.
+      // Old sinks are stopped first, because they write their last samples into the queue that their replacement opens.
       for (const [key, sink] of sinks) if (!wanted.has(key)) sink.stop();
       const next = new Map<string, Sink>();
       for (const [key, store] of wanted) next.set(key, sinks.get(key) ?? new Sink(options, store, externalLabels));
@@ -206,7 +206,10 @@ class Sink {
     });
   }
 
-  /** Sends one request. Returns undefined when it was taken or refused for good, otherwise the time until the next attempt. */
+  /**
+   * Sends one request. Returns undefined if it was accepted or permanently rejected, otherwise the delay until the next
+   * attempt.
+   */
   async #sendOne({ bytes: body, samples }: { bytes: Uint8Array; samples: number }): Promise<number | undefined> {
     const { url, headers } = this.#store;
     const all = {

@@ -1,5 +1,6 @@
 /**
- * Fills in the texts of alerts: `{{ $labels.pod }} uses {{ $value | humanizePercentage }}`. They are templates of Go with Prometheus' functions.
+ * Renders the labels and annotations of alerts, such as `{{ $labels.pod }} uses {{ $value | humanizePercentage }}`.
+ * They are Go templates with Prometheus' functions.
  * Source: Prometheus 3, rules/alerting.go.
  * Read next: src/base/go-template/, and template/functions.ts.
  */
@@ -13,10 +14,10 @@ export interface TemplateData {
   labels: Readonly<Record<string, string>>;
   value: number;
   externalLabels?: Readonly<Record<string, string>>;
-  /** The address at which users find Prometheus. */
+  /** The external URL at which users reach Prometheus. */
   externalUrl?: string;
   nowMs?: number;
-  /** Answers a query. What it throws leaves the template as it is. */
+  /** Runs a query for the template. Errors that it throws propagate unchanged. */
   query?: (text: string) => readonly Found[];
 }
 
@@ -25,7 +26,10 @@ export type Template = (data: TemplateData) => string;
 /** The variables that Prometheus sets. */
 const GIVEN = ['$labels', '$value', '$externalLabels', '$externalURL'];
 
-/** Compiles a text. @throws TemplateProblem for a text that cannot be read. The template throws it for a text that cannot be computed. */
+/**
+ * Compiles a template. @throws TemplateProblem for a syntax error. The compiled template throws it for an execution
+ * error.
+ */
 export function compileTemplate(text: string): Template {
   if (!text.includes('{{')) return () => text;
   const parsed = parseTemplate(text, FUNCTIONS, GIVEN);

@@ -1,6 +1,6 @@
 /**
- * The alerts of one rule. An element that the rule finds becomes a pending alert, which fires after a while, and is resolved when the rule
- * no longer finds it. Pure.
+ * Tracks the alerts of one rule. An element of the rule's result becomes a pending alert, which fires after a while,
+ * and is resolved when the result no longer contains it. Pure.
  * Source: Prometheus 3, rules/alerting.go.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -16,18 +16,18 @@ export interface Alert {
   value: number;
   state: 'pending' | 'firing' | 'resolved';
   activeAtMs: number;
-  /** The time when it began to fire. */
+  /** The time when the alert began to fire. */
   firedAtMs?: number;
-  /** The time since when it is no longer found, while it continues firing. */
+  /** The time since which the rule has no longer matched, while the alert keeps firing. */
   keepFiringSinceMs?: number;
   resolvedAtMs?: number;
   /** True if the alert fired before this process evaluated it, so its receivers were already notified. */
   wasFiring?: boolean;
-  /** The page with the rule's expression, if users have set an address for such pages. */
+  /** The URL of a page with the rule's expression, if an external URL is configured. */
   sourceUrl?: string;
 }
 
-/** The state of an alert that was known before. */
+/** The state of an alert under a previous evaluator. */
 export interface Earlier {
   activeAtMs: number;
   wasFiring: boolean;
@@ -42,16 +42,16 @@ export interface Element {
 export const RESOLVED_MS_MAX = 15 * 60_000;
 
 const ALERTS = 'ALERTS';
-/** The series that tells since when an alert is active. */
+/** The name of the series that records since when an alert has been active. */
 export const SINCE = 'ALERTS_FOR_STATE';
 
 export const alertKey = (labels: Labels): string =>
   JSON.stringify(Object.entries(labels).toSorted(([a], [b]) => (a < b ? -1 : 1)));
 
 /**
- * Returns the alerts after one evaluation. `earlier` gives the state of an alert that another node, or this process before its start, knew
- * already.
- * @throws Error when two elements become the same alert
+ * Returns the alerts after one evaluation. `earlier` returns the state that an alert had on another node, or before
+ * this process restarted.
+ * @throws Error if two elements map to the same alert
  */
 export function nextAlerts<E>(
   rule: Pick<Rule<E>, 'name' | 'texts' | 'forMs' | 'keepFiringForMs'> & { query?: string },
@@ -65,7 +65,7 @@ export function nextAlerts<E>(
     found: readonly Element[];
     nowMs: number;
     earlier?: (labels: Labels) => Earlier | undefined;
-    /** What texts may name beside the element. */
+    /** The data that templates may use in addition to the element. */
     texts?: Omit<TemplateData, 'labels' | 'value' | 'nowMs'>;
   },
 ): Map<string, Alert> {
@@ -80,7 +80,7 @@ export function nextAlerts<E>(
     const isNew = known === undefined || known.state === 'resolved';
     const past = isNew ? earlier?.(labels) : undefined;
     const sinceMs = isNew ? (past?.activeAtMs ?? nowMs) : known.activeAtMs;
-    // Dated in the future, it would stay pending until then.
+    // An alert with a start time in the future would stay pending until then.
     const activeAtMs = isInFuture(sinceMs, nowMs) ? nowMs : sinceMs;
     const isFiring = (!isNew && known.state === 'firing') || nowMs - activeAtMs >= rule.forMs;
     next.set(key, {
@@ -105,7 +105,7 @@ export function nextAlerts<E>(
   return next;
 }
 
-/** The series about alerts that wait or fire. */
+/** Returns the ALERTS and ALERTS_FOR_STATE samples of pending and firing alerts. */
 export function samplesOf(alerts: ReadonlyMap<string, Alert>): Sample[] {
   const live = [...alerts.values()].filter(({ state }) => state !== 'resolved');
   return live.flatMap(({ labels, state: alertstate, activeAtMs }) => [
@@ -114,7 +114,10 @@ export function samplesOf(alerts: ReadonlyMap<string, Alert>): Sample[] {
   ]);
 }
 
-/** Fills in the texts of an alert. A text with an error becomes a message about it, since the alert is more important. */
+/**
+ * Renders the labels and annotations of an alert. A template error is rendered as a message in its place, because the
+ * alert matters more.
+ */
 function described<E>(
   { name, texts }: Pick<Rule<E>, 'name' | 'texts'>,
   { labels, value }: Element,

@@ -1,6 +1,6 @@
 /**
- * Evaluates the groups of rules, each in its interval, its rules one after another. One node does it for the cluster. The results of
- * recording rules, and the state of alerts, become series of this node.
+ * Evaluates rule groups, each at its own interval and its rules in order. One node does this for the whole cluster. The
+ * results of recording rules and the state of alerts are stored as series on that node.
  * Read next: alerts.ts.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -17,9 +17,9 @@ import { type RuleHealth, ruleView } from './rule-view.ts';
 import { createTextQueries, elementsOf } from './text-queries.ts';
 
 const SAMPLES_MAX = 8_000_000;
-/** An alert continues if another node knew it within this time. */
+/** An alert keeps its state if another node recorded it within this time. */
 const KNOWN_MS_MAX = 10 * 60_000;
-/** An alert continues firing for this time while nodes are silent: its series may be theirs. */
+/** How long an alert keeps firing while nodes are unresponsive, because its series may be on those nodes. */
 const UNSURE_MS_MAX = 10 * 60_000;
 
 interface RuleState extends RuleHealth {
@@ -32,7 +32,7 @@ interface RuleState extends RuleHealth {
 export interface Evaluator {
   use(groups: readonly Group<Expression>[]): void;
   views(): GroupView[];
-  /** All alerts that fire, or have ended a short time ago. */
+  /** Returns all alerts that are firing or were recently resolved. */
   alerts(): Alert[];
   stop(): void;
 }
@@ -41,7 +41,7 @@ interface EvaluatorOptions {
   clock: Clock;
   source: Source & Partial<Pick<Everywhere, 'inRounds'>>;
   store: Pick<SeriesStore, 'append'>;
-  /** What the texts of alerts may name. */
+  /** Returns the external labels and URL that alert templates may use. */
   texts?: () => Pick<TemplateData, 'externalLabels' | 'externalUrl'>;
   /** Called after each round of a group with alerts. */
   changed: () => void;
@@ -79,7 +79,7 @@ class GroupLoop {
   readonly #limits: QueryLimits;
   readonly #loop: Loop;
   #isOver = false;
-  /** True while alerts may be unknown that another evaluator knew. */
+  /** True while alerts of a previous evaluator may not have been restored yet. */
   #isFirst: boolean;
   #asksAgain = false;
   readonly #beganMs: number;
@@ -115,7 +115,9 @@ class GroupLoop {
     return textOf(group) === this.#text;
   }
 
-  /** Stops the group. `goesOn` means that it is evaluated further, here with changed rules or on another node. */
+  /**
+   * Stops the group. `goesOn` means that its evaluation continues, either here with changed rules or on another node.
+   */
   stop(goesOn: boolean): void {
     this.#isOver = true;
     this.#loop.stop();
@@ -178,12 +180,13 @@ class GroupLoop {
     }
     const earlier = this.#isFirst ? await this.#earlier(rule, nowMs) : undefined;
     if (earlier?.lastMs !== undefined) {
-      // A receiver of an alert must also get its resolution, which may have happened while the rule was not evaluated.
+      // A receiver that got an alert must also get its resolution, which may have happened while the rule was not being
+      // evaluated.
       const then = await evaluate(rule.expression, { timeMs: earlier.lastMs }, this.#source, this.#limits);
       const at = { found: elementsOf(then), nowMs: earlier.lastMs, earlier: earlier.of };
       const before = await this.#next(rule, new Map(), at);
       state.alerts = new Map([...before, ...state.alerts]);
-      // Their series end with them.
+      // Record the samples of these alerts as stored, so that their series are marked stale when they resolve.
       state.stored = new Map([
         ...samplesOf(before).map((one) => [alertKey(one.labels), one] as const),
         ...state.stored,
@@ -198,7 +201,7 @@ class GroupLoop {
     this.#store(state, timeMs, samplesOf(state.alerts));
   }
 
-  /** Returns the alerts after one evaluation, with the queries in their texts answered. */
+  /** Returns the alerts after one evaluation, with the queries in their templates resolved. */
   async #next(
     rule: Rule<Expression>,
     before: ReadonlyMap<string, Alert>,
@@ -215,8 +218,8 @@ class GroupLoop {
   }
 
   /**
-   * Returns what was known of this rule's alerts by the node that evaluated before, or by this one before its start. `lastMs` is the last time at
-   * which one fired that had not ended.
+   * Restores the state of this rule's alerts from the previous evaluating node, or from this node before its restart.
+   * `lastMs` is the last time at which an unresolved alert was firing.
    */
   async #earlier(
     { name, forMs }: Rule<Expression>,
@@ -227,7 +230,7 @@ class GroupLoop {
       { name: 'alertname', type: '=', value: name },
     ] as const;
     const { series, missing } = await this.#source.select(matchers, nowMs - KNOWN_MS_MAX, nowMs);
-    // The node that knows may be away, as after its failure.
+    // The node that has the state may be unreachable, for example because it failed.
     if (missing.length > 0) this.#asksAgain = true;
     const known = new Map<string, Earlier>();
     let lastMs: number | undefined;
@@ -244,7 +247,7 @@ class GroupLoop {
     return { of: (labels) => known.get(alertKey(labels)), lastMs };
   }
 
-  /** Stores the samples of a rule, and an end for each series that the rule no longer yields. */
+  /** Stores the samples of a rule, and a staleness marker for each series that the rule no longer yields. */
   #store(state: RuleState, timeMs: number, samples: readonly Sample[]): void {
     const next = new Map<string, Sample>();
     for (const sample of samples) {

@@ -1,6 +1,6 @@
 /**
- * Reads groups of rules, as Prometheus has them in files and PrometheusRule objects. One bad rule leaves its whole object out, as the
- * operator does; the message names the rule.
+ * Parses rule groups, as Prometheus has them in files and PrometheusRule objects. As in the Prometheus operator, one
+ * invalid rule excludes its whole object. The error message names the rule.
  * Source: Prometheus 3, model/rulefmt; prometheus-operator 0.93.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -16,7 +16,7 @@ export interface RuleSource {
   groups: GivenGroup[];
 }
 
-/** A rule whose expression has been read; `E` is the type of the expression. */
+/** A rule with a parsed expression of type `E`. */
 export interface Rule<E> {
   name: string;
   isAlert: boolean;
@@ -34,7 +34,7 @@ export interface Group<E> {
   name: string;
   file: string;
   intervalMs: number;
-  /** The most series that one rule may yield; 0 means any number. */
+  /** The maximum number of series that one rule may yield. 0 means no limit. */
   limit: number;
   offsetMs: number;
   rules: Rule<E>[];
@@ -42,7 +42,7 @@ export interface Group<E> {
 
 export const INTERVAL_MS = 30_000;
 const INTERVAL_MS_MIN = 5000;
-/** The most rules of all objects together. */
+/** The maximum number of rules across all objects. */
 export const RULES_MAX = 5000;
 const METRIC = /^[a-zA-Z_:][\w:]*$/;
 const LABEL = /^[a-zA-Z_]\w*$/;

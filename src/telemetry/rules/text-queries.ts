@@ -1,4 +1,4 @@
-/** Reads the answer to a query as the elements that rules and texts of alerts work with. */
+/** Converts query results into the elements that rules and alert templates work with. */
 import type { Found } from '#src/base/go-template/go.ts';
 import { TemplateProblem } from '#src/base/go-template/values.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -6,26 +6,26 @@ import type { Answer } from '../promql/promql.ts';
 import { valueOf } from '../scrape/exposition.ts';
 import type { Element } from './alerts.ts';
 
-/** @throws Error for a range or a text. */
+/** Converts a vector or scalar result into elements. @throws Error for a range or string result. */
 export function elementsOf(answer: Answer): Element[] {
   if (answer.resultType === 'scalar') return [{ labels: {}, value: valueOf(answer.result[1]) ?? Number.NaN }];
   if (answer.resultType !== 'vector') throw new Error('a rule needs a vector or a scalar');
   return answer.result.map(({ metric, value }) => ({ labels: metric, value: valueOf(value[1]) ?? Number.NaN }));
 }
 
-/** The most different queries of one rule at one time, such as one for each of its alerts. */
+/** The maximum number of distinct template queries in one evaluation of a rule, which may have one for each alert. */
 const QUERIES_MAX = 200;
 
 interface TextQueries {
-  /** Returns what is known. @throws TemplateProblem when the query is wrong, or not yet answered. */
+  /** Returns the cached result of a query. @throws TemplateProblem if the query is invalid or has not run yet. */
   query: (text: string) => readonly Found[];
-  /** Answers the noted queries. The result is false when there were none. */
+  /** Runs the recorded queries. Returns false if there were none. */
   answer: () => Promise<boolean>;
 }
 
 /**
- * The queries in the texts of alerts. Texts are filled in without waiting: a query without an answer is noted, answered afterwards, and the texts
- * are filled in again.
+ * Resolves the queries in alert templates. Templates are rendered synchronously, so a query without a result is
+ * recorded and run afterwards, and the templates are rendered again.
  */
 export function createTextQueries(ask: (text: string) => Promise<readonly Element[]>): TextQueries {
   const known = new Map<string, readonly Found[] | TemplateProblem>();

@@ -1,15 +1,21 @@
-/** Finds the addresses behind names. The machine does not know those of Services and Pods, so the cluster's own name server is asked for them. */
+/**
+ * Resolves host names. The host's DNS does not have the names of Services and Pods, so those are resolved through the
+ * cluster's own DNS server.
+ */
 import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 
 const ASK = { timeout: 5000, tries: 2 };
-/** The time after which the address of the name server is asked for again. */
+/** How long the address of the cluster's DNS server is cached. */
 const KNOWN_MS = 60_000;
 const INSIDE = /\.svc(\.cluster\.local)?\.?$/;
 
 export interface ClusterNames {
-  /** The resolver for a name, and the name in full. @throws Error when it is one of the cluster, and the cluster has no name server. */
+  /**
+   * Returns the resolver for a name, and the fully qualified name. @throws Error for a cluster name if the cluster has
+   * no DNS server.
+   */
   resolverFor(name: string): Promise<{ resolver: Resolver; full: string }>;
   lookup: LookupFunction;
 }

@@ -1,6 +1,6 @@
 /**
- * Asks servers and names for targets, again and again (`httpSDConfigs` and `dnsSDConfigs` of ScrapeConfigs). While one does not answer, its last
- * targets stay.
+ * Periodically discovers targets over HTTP and DNS (`httpSDConfigs` and `dnsSDConfigs` of ScrapeConfigs). While a
+ * source does not respond, its last targets are kept.
  * Source: Prometheus 3, documentation of http_sd_config and dns_sd_config.
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -14,16 +14,16 @@ import { type Discovery, resolvedTargets } from './resolve-names.ts';
 import { GROUPS_FORM, isTargetGroups, type TargetGroup } from './target-groups.ts';
 import { SCRAPE_LIMITS, type ScrapeTarget } from './target.ts';
 
-/** The most targets of one source, and of all together. */
+/** The maximum number of targets, both per source and in total. */
 const FOUND_MAX = 2000;
 const TIMEOUT_MS = 30_000;
 
 export interface Discoverer {
   use(discoveries: readonly Discovery[]): void;
   targets(): ScrapeTarget[];
-  /** The sources without an answer, and the targets that are not scraped. */
+  /** Returns the sources that did not respond, and the targets that are not scraped. */
   dropped(): { pool: string; why: string }[];
-  /** Only the sources, as mistakes of their ScrapeConfigs. */
+  /** Returns only the sources that did not respond, as errors of their ScrapeConfigs. */
   unanswered(): { pool: string; why: string; mistake: 'value' }[];
   stop(): void;
 }
@@ -41,7 +41,7 @@ export function createDiscoverer(options: {
   log: Log;
   fetcher: Pick<PageFetcher, 'fetch'>;
   names: Pick<ClusterNames, 'resolverFor'>;
-  /** Called when the targets are others than before. */
+  /** Called when the set of targets has changed. */
   changed: () => void;
 }): Discoverer {
   const { clock, log, fetcher, names, changed } = options;
@@ -107,7 +107,7 @@ export function createDiscoverer(options: {
   };
 }
 
-/** Error messages do not repeat the whole address, for it may hold a password. */
+/** Names a discovery for error messages. The full URL is left out, because it may contain a password. */
 const nameOf = (discovery: Discovery): string =>
   discovery.type === 'http'
     ? `httpSDConfigs, ${new URL(discovery.url).host}`

@@ -1,6 +1,6 @@
 /**
- * Reads Prometheus' text format 0.0.4 and OpenMetrics 1.0. A page is nearly the same each time: the text of a series up to its value is
- * looked up, and its labels are read only when the series is new.
+ * Parses Prometheus' text format 0.0.4 and OpenMetrics 1.0. A metrics page is nearly the same on every scrape, so the
+ * text of a series up to its value is used as a lookup key, and its labels are parsed only when the series is new.
  * Sources: prometheus.io/docs/instrumenting/exposition_formats; OpenMetrics 1.0, ABNF.
  */
 
@@ -82,7 +82,7 @@ function readSample(text: string, from: number, end: number, isOpenMetrics: bool
 
 /** Finds the end of a series' text: after the closing brace, or at the first blank when there are no labels. */
 function endOfSeries(text: string, from: number, end: number, isOpenMetrics: boolean): number | undefined {
-  // Only OpenMetrics has exemplars, whose braces come after those of the labels.
+  // Only OpenMetrics has exemplars, whose braces follow those of the labels.
   if (!isOpenMetrics) {
     const last = text.lastIndexOf('}', end - 1);
     if (last > from) return last + 1;
@@ -118,10 +118,10 @@ export function valueOf(text: string): number | undefined {
   return SPECIAL[text.toLowerCase()];
 }
 
-/** Returns the type, if the line tells one. */
+/** Parses a comment line. Returns the metric type if it is a TYPE line. */
 function readComment(line: string, metadata: PageReader['metadata']): string | undefined {
   const [, what = '', given = '', said = ''] = COMMENT.exec(line) ?? [];
-  // A name with characters of its own stands in quotes.
+  // A name with special characters is quoted.
   const name = given.startsWith('"') ? unescaped(given.slice(1, -1)) : given;
   if (what === 'HELP') metadata?.(name, { help: unescaped(said) });
   else if (what === 'UNIT') metadata?.(name, { unit: said.trim() });
@@ -132,10 +132,10 @@ function readComment(line: string, metadata: PageReader['metadata']): string | u
 
 const COMMENT = /^#\s*(HELP|TYPE|UNIT)\s+("(?:[^"\\]|\\.)*"|\S+)\s*(.*?)\r?$/;
 
-/** The labels that are numbers, by the type of the metric. */
+/** The label that holds a number, keyed by metric type. */
 const NUMBERS: Readonly<Record<string, string>> = { histogram: 'le', summary: 'quantile' };
 
-/** Writes such a label as Prometheus 3 stores it, whatever its target wrote: `le="1"` is `le="1.0"`. */
+/** Normalizes the `le` or `quantile` label as Prometheus 3 does, so that `le="1"` becomes `le="1.0"`. */
 export function withNumbers(labels: Record<string, string>, type: string): Record<string, string> {
   const name = NUMBERS[type];
   const text = name === undefined ? undefined : labels[name];
@@ -143,7 +143,7 @@ export function withNumbers(labels: Record<string, string>, type: string): Recor
   return name === undefined || value === undefined ? labels : { ...labels, [name]: numberText(value) };
 }
 
-/** A number as Go writes it with %g, and at least one digit behind the point. */
+/** Formats a number as Go's %g does, with at least one digit after the decimal point. */
 function numberText(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf';
   const [digits = '', power = '0'] = value.toExponential().split('e');
@@ -170,7 +170,7 @@ export function labelsOf(series: string): Record<string, string> {
     if (whole === '' || (plain !== undefined && value === undefined))
       throw new ExpositionProblem(`the labels cannot be read from '${shown(series.slice(at))}' on`);
     const label = plain ?? unescaped(quoted ?? '');
-    // The name of the series itself may stand here, in quotes.
+    // The metric name itself may appear inside the braces, in quotes.
     if (value === undefined) labels['__name__'] = label;
     else if (Object.hasOwn(labels, label))
       throw new ExpositionProblem(`label '${shown(label)}' occurs twice in one series`);

@@ -7,7 +7,10 @@ import { createRequester, late } from './request.ts';
 import type { ScrapeTarget } from './target.ts';
 import { createTokens } from './tokens.ts';
 
-/** As Prometheus 3 asks. Without `escaping`, a client library replaces characters of names by underscores. */
+/**
+ * The Accept header that Prometheus 3 sends. Without `escaping`, client libraries replace special characters in names
+ * with underscores.
+ */
 const ACCEPT = [
   'application/openmetrics-text;version=1.0.0;escaping=allow-utf-8;q=0.6',
   'text/plain;version=1.0.0;escaping=allow-utf-8;q=0.5,text/plain;version=0.0.4;q=0.4,*/*;q=0.1',
@@ -20,17 +23,19 @@ export interface Page {
 }
 
 type FetchedTarget = Pick<ScrapeTarget, 'url' | 'outside' | 'serverName' | 'access' | 'timeoutMs' | 'limits'> & {
-  /** The media types that are wanted; without it, those of metrics. */
+  /** The Accept header. By default, the metrics formats are requested. */
   accept?: string;
 };
 
 export interface PageFetcher {
-  /** Fetches a page. @throws Error with the reason, for users. */
+  /** Fetches a page. @throws Error with a user-facing reason. */
   fetch(target: FetchedTarget): Promise<Page>;
   close(): void;
 }
 
-/** `isForbidden` says which addresses a monitor's server must not have; by default those of the node itself. */
+/**
+ * Creates the fetcher. `isForbidden` identifies the addresses that a monitor must not reach, by default the node's own.
+ */
 export function createPageFetcher({
   nowMs = () => performance.now(),
   isForbidden,
@@ -60,7 +65,7 @@ export function createPageFetcher({
     });
     if (answer.statusCode !== 200) {
       answer.resume();
-      // The server may have taken the token back before its end.
+      // The server may have revoked the token before its expiry.
       if (answer.statusCode === 401 && oauth2 !== undefined) tokens.forget(oauth2);
       throw new Error(`it answered ${answer.statusCode} ${answer.statusMessage ?? ''}`.trim());
     }

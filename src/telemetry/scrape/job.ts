@@ -1,32 +1,38 @@
 /**
- * Turns discovered labels into targets, as Prometheus does: relabelings change them, and then those with `__` control the
- * scrape. The node does this for the cluster's objects, and the process for the results of HTTP and DNS discovery. Pure.
+ * Turns discovered labels into targets, as Prometheus does: relabelings are applied, and then the labels that start
+ * with `__` control the scrape. The node does this for the cluster's objects, and the telemetry process for the results
+ * of HTTP and DNS discovery. Pure.
  */
 import { relabeler } from '#src/telemetry/relabel.ts';
 import type { Relabeling, ScrapeTarget } from './target.ts';
 
 type Labels = Record<string, string>;
 
-/** What the targets of one job have in common. */
+/** The settings that all targets of one job share. */
 export interface ScrapeJob extends Omit<ScrapeTarget, 'url' | 'labels' | 'outside'> {
   /** The labels of each target, unless it has its own of that name. */
   common: Readonly<Labels>;
   targetRelabelings: readonly Relabeling[];
   /** The parameters of each URL. Relabelings see and change the first value of each, as `__param_NAME`. */
   params?: Readonly<Record<string, readonly string[]>>;
-  /** The most targets; 0 means any number. */
+  /** The maximum number of targets. 0 means no limit. */
   targetsMax?: number;
 }
 
-/** The target is not scraped; the message tells users why. */
+/** Thrown for a target that is not scraped. The message tells users why. */
 export class NotScraped extends Error {}
 /** An invalid address in a configuration. */
 export class WrongAddress extends NotScraped {}
 
-/** `podIp` is the address of the Pod that was found, if one was. @throws NotScraped. */
+/**
+ * Builds a target from discovered labels. `podIp` is the address of the discovered Pod, if any. @throws `NotScraped`.
+ */
 export type MakeTarget = (found: Labels, podIp?: string) => ScrapeTarget;
 
-/** @throws RegexpProblem for a relabeling with a wrong pattern. */
+/**
+ * Compiles a job into a function that builds its targets. @throws RegexpProblem for a relabeling with an invalid
+ * pattern.
+ */
 export function targetMaker({
   common,
   targetRelabelings,

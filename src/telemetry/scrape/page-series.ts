@@ -1,6 +1,6 @@
 /**
- * The series of one target. The text of a sample leads to the labels under which it is stored, which are made once, when the series is new.
- * When a series is missing on a page, its end is stored.
+ * The series of one target. The text of a sample maps to the labels under which it is stored, which are built once,
+ * when the series is new. When a series is missing from a scrape, a staleness marker is stored.
  */
 import type { Relabel } from '#src/telemetry/relabel.ts';
 import { type Labels, type Sample, STALE } from '../series/series.ts';
@@ -10,7 +10,7 @@ import type { ScrapeLimits } from './target.ts';
 interface Known {
   /** The stored sample; undefined when relabelling drops it. */
   sample: Sample | undefined;
-  /** The numbers of the first and the last page that had the series. */
+  /** The sequence numbers of the first and the last scrape that had the series. */
   since: number;
   page: number;
   hasOwnTime: boolean;
@@ -27,9 +27,9 @@ export class PageSeries {
   readonly #options: PageSeriesOptions;
   readonly #known = new Map<string, Known>();
   #page = 0;
-  /** The type of the metric whose samples come now. */
+  /** The type of the metric whose samples are being read. */
   type = '';
-  /** The numbers of samples on the present page, before and after relabelling. */
+  /** The number of samples in the current scrape, before and after relabeling. */
   scraped = 0;
   kept = 0;
 
@@ -47,7 +47,7 @@ export class PageSeries {
   take(series: string, value: number, hasOwnTime: boolean): Sample | undefined {
     let known = this.#known.get(series);
     if (known === undefined) {
-      // The key must be a copy: a part of the page's text would keep the whole page in memory.
+      // The key must be a copy, because a substring would keep the whole page in memory.
       known = { sample: this.#made(series), since: this.#page, page: this.#page, hasOwnTime };
       this.#known.set(ownCopy(series), known);
     }
@@ -62,13 +62,18 @@ export class PageSeries {
     return known.sample;
   }
 
-  /** Refuses the present page, and forgets the series that only this page had, since nothing was stored of them. */
+  /**
+   * Rejects the current scrape, and forgets the series that appeared only in it, because nothing was stored for them.
+   */
   refuse(): void {
     for (const [series, { since }] of this.#known) if (since === this.#page) this.#known.delete(series);
     this.begin();
   }
 
-  /** Marks the end of each series that the present page lacks, except series with times of their own, which end by themselves. */
+  /**
+   * Yields a staleness marker for each series that the current scrape lacks. Series with their own timestamps get none,
+   * and expire by themselves.
+   */
   *gone(): Generator<Sample> {
     for (const [series, known] of this.#known) {
       if (known.page === this.#page) continue;

@@ -1,5 +1,6 @@
 /**
- * Requests to Pods, and to the servers that monitors name beside them. The names of these servers must not lead to the node itself.
+ * Sends requests to Pods and to other servers that monitors name. The names of those servers must not resolve to the
+ * node itself.
  */
 import { lookup as lookupByHost } from 'node:dns';
 import type { IncomingMessage } from 'node:http';
@@ -20,13 +21,16 @@ export interface Asked {
   tls?: TlsAccess | undefined;
   serverName?: string | undefined;
   proxy?: ScrapeProxy | undefined;
-  /** Who chose the address: the cluster for a Pod, and for another server a user who may only create monitors. */
+  /**
+   * Where the address came from: the cluster chose it for a Pod, whereas for another server it was chosen by a user who
+   * may only be allowed to create monitors.
+   */
   server: 'pod' | { address?: string | undefined };
   timeoutMs: number;
 }
 
 export interface Requester {
-  /** Sends a request. Redirects are not followed. @throws Error when there is no answer. */
+  /** Sends a request. Redirects are not followed. @throws Error if there is no response. */
   send(asked: Asked): Promise<IncomingMessage>;
   close(): void;
 }
@@ -36,7 +40,7 @@ export function createRequester({
   lookup: find = lookupByHost as LookupFunction,
 }: {
   isForbidden?: ((ip: string) => boolean) | undefined;
-  /** Finds the addresses behind names. */
+  /** Resolves host names. */
   lookup?: LookupFunction | undefined;
 } = {}): Requester {
   const { plain, secure } = createAgents({ keepAlive: true, timeout: KEPT_MS_MAX, maxFreeSockets: 1 });
@@ -46,7 +50,7 @@ export function createRequester({
     const { address, connectHeaders: headers, isVerified } = proxy;
     const to = { host: hostOf(url), port: portOf(url), isPlainHttp: url.protocol !== 'https:' };
     if (proxy.url === undefined) {
-      // The administrator of the machine may have a proxy on it.
+      // A proxy from the environment is set by the host's administrator, so it may run on the host itself.
       const found = environmentProxyFor(to);
       return found === undefined ? 'none' : { url: found.url, headers, isVerified };
     }
@@ -70,7 +74,7 @@ export function createRequester({
     const isSecure = url.protocol === 'https:';
     const signal = AbortSignal.timeout(timeoutMs);
     const { isVerified = false, ca, cert, key, minVersion, maxVersion } = asked.tls ?? {};
-    // Pods sign their certificates themselves, which does not matter for a request without secrets.
+    // Pods have self-signed certificates, which is acceptable for a request without secrets.
     const tls = {
       rejectUnauthorized: isVerified,
       cert,
@@ -109,7 +113,7 @@ function refuseForbidden(host: string, isForbidden: (ip: string) => boolean): vo
   if (isIP(host) > 0 && isForbidden(host)) throw new Error('its address is one of the node itself');
 }
 
-/** Finds a server by its name, or at the address of its Service, but never on the node itself. */
+/** Returns a lookup that resolves a server by name, or to the address of its Service, but never to the node itself. */
 function outside(
   address: string | undefined,
   isForbidden: (ip: string) => boolean,
@@ -124,8 +128,8 @@ function outside(
 }
 
 /**
- * Which hosts a monitor's fields must not name. It decides for the host of a URL too, as far as possible without resolving
- * it.
+ * Whether a host is the node itself, which a monitor's fields must not name. This checks as much as is possible without
+ * resolving the name.
  */
 export function isLocalHost(host: string): boolean {
   return host === 'localhost' || (isIP(host) > 0 && isLocalAddress(host));

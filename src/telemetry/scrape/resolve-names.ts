@@ -1,5 +1,5 @@
 /**
- * Finds targets by the records of names (`dnsSDConfigs`).
+ * Discovers targets from DNS records (`dnsSDConfigs`).
  * Source: Prometheus 3, documentation of dns_sd_config.
  */
 import { isIPv6 } from 'node:net';
@@ -14,7 +14,7 @@ export type Discovery = {
   | {
       type: 'http';
       url: string;
-      /** The address of the Service. */ address?: string;
+      /** The address of the Service that the URL names, if any. */ address?: string;
       serverName?: string;
       access?: ScrapeAccess;
     }
@@ -22,7 +22,7 @@ export type Discovery = {
       type: 'dns';
       names: readonly string[];
       record: 'A' | 'AAAA' | 'MX' | 'NS' | 'SRV';
-      /** 0 for SRV. */ port: number;
+      /** The port of the targets, or 0 for SRV records. */ port: number;
     }
 );
 

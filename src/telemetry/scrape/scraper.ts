@@ -1,6 +1,6 @@
 /**
- * Fetches the pages of all targets in their intervals and stores their samples. The intervals begin at different moments, so that the work
- * is spread; the moment of a target stays the same when the process starts again.
+ * Scrapes all targets at their intervals and stores their samples. Each target has its own offset within the interval,
+ * so that the work is spread out. The offset stays the same when the process restarts.
  * Read next: exposition.ts, fetch-page.ts.
  */
 import { createLoop, type Loop } from '#src/base/loop.ts';
@@ -28,10 +28,13 @@ export interface Scraper {
   stop(): void;
 }
 
-/** A sample from further ahead counts as one of now: its target has another clock. */
+/**
+ * How far in the future a sample's timestamp may be. A later one is replaced by the current time, because the target's
+ * clock is off.
+ */
 const AHEAD_MS_MAX = 60_000;
 
-/** The series about each scrape. */
+/** The metrics that describe each scrape. */
 const REPORTS = [
   'up',
   'scrape_duration_seconds',
@@ -69,7 +72,7 @@ export function createScraper(options: {
   };
 }
 
-/** A target that is scraped. */
+/** The scrape loop of one target. */
 class Followed {
   readonly state: TargetState;
   readonly #options: Parameters<typeof createScraper>[0];
@@ -95,7 +98,7 @@ class Followed {
     this.#loop.start(this.#waitMs());
   }
 
-  /** Stops scraping and ends the target's series. */
+  /** Stops scraping and marks the target's series stale. */
   stop(): void {
     this.#isOver = true;
     this.#loop.stop();
@@ -105,7 +108,7 @@ class Followed {
     this.#options.store.append(this.#options.clock.wallMs(), [...this.#series.gone(), ...this.#reports]);
   }
 
-  /** The time until the next scrape: those of many targets are spread. */
+  /** Returns the time until the next scrape, using the target's offset to spread out scrapes. */
   #waitMs(): number {
     const { intervalMs, url } = this.state.target;
     const nowMs = this.#options.clock.wallMs();
@@ -127,7 +130,7 @@ class Followed {
     } catch (problem) {
       error = messageOf(problem) || 'it cannot be reached';
       if (this.#isOver) return;
-      // The scrape has failed, so all series of the target end.
+      // The scrape failed, so all series of the target are marked stale.
       this.#series.refuse();
       samples = [...this.#series.gone()];
     }
@@ -139,7 +142,10 @@ class Followed {
     store.append(atMs, [...samples, ...this.#reports]);
   }
 
-  /** Stores samples with times of their own, and returns the others. @throws ExpositionProblem. */
+  /**
+   * Parses a page. Stores the samples that have their own timestamps, and returns the others. @throws
+   * ExpositionProblem.
+   */
   #read({ text, isOpenMetrics }: { text: string; isOpenMetrics: boolean }, atMs: number): Sample[] {
     const { honorTimestamps } = this.state.target;
     const series = this.#series;
@@ -163,7 +169,7 @@ class Followed {
   }
 }
 
-/** A number that is always the same for the same text. */
+/** Returns a deterministic hash of a text. */
 function phaseOf(text: string): number {
   let hash = 7;
   for (let at = 0; at < text.length; at += 1) hash = (hash * 31 + text.charCodeAt(at)) % 1_000_000_007;

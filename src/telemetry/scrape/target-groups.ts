@@ -1,4 +1,4 @@
-/** Lists of targets, as files and servers give them (`file_sd_config` and `http_sd_config` of Prometheus). */
+/** Lists of targets, as provided by files and HTTP servers (Prometheus' `file_sd_config` and `http_sd_config`). */
 import { type Check, isListOf, isMapOf, isShaped, isText, optional } from '#src/base/shape.ts';
 
 export interface TargetGroup {
@@ -6,7 +6,7 @@ export interface TargetGroup {
   labels?: Record<string, string>;
 }
 
-/** The most groups of one list, and the most targets of one group. */
+/** The maximum number of groups in a list, and of targets in a group. */
 export const GROUPS_MAX = 2000;
 
 export const isTargetGroups: Check = isListOf(

@@ -1,6 +1,6 @@
 /**
- * The targets of scrapes: where metrics are fetched, and which labels their series get. The node makes them (../cluster/reader.ts), and
- * the process uses them.
+ * Scrape targets: where metrics are fetched, and which labels their series get. The node builds them
+ * (../cluster/reader.ts), and the telemetry process scrapes them.
  */
 import type { Labels } from '../series/series.ts';
 
@@ -34,11 +34,11 @@ export const SCRAPE_LIMITS: ScrapeLimits = {
 };
 
 export interface TlsAccess {
-  /** PEM texts: the authority that signs the server's certificate, and the certificate and key that prove who asks. */
+  /** The CA certificate that signs the server's certificate, and the client certificate and key, all as PEM. */
   ca?: string;
   cert?: string;
   key?: string;
-  /** True when the server's certificate must be right. */
+  /** True if the server's certificate is verified. */
   isVerified: boolean;
   minVersion?: 'TLSv1' | 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3';
   maxVersion?: 'TLSv1' | 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3';
@@ -46,18 +46,21 @@ export interface TlsAccess {
 
 /** The proxy through which a server is reached. */
 export interface ScrapeProxy {
-  /** `http://`, `https://` or `socks5://`, perhaps with a name and a password. Without it, the environment of the process names the proxy. */
+  /**
+   * The proxy URL (`http://`, `https://` or `socks5://`), optionally with a user name and password. If absent, the
+   * proxy comes from the process's environment.
+   */
   url?: string;
   /** The address of the proxy, if its name is that of a Service. */
   address?: string;
-  /** Hosts, domains, addresses and ranges that are asked without the proxy. */
+  /** The hosts, domains, addresses and ranges that bypass the proxy. */
   noProxy: string;
-  /** The headers of the request that opens a connection. */
+  /** The headers of the CONNECT request. */
   connectHeaders: Record<string, string[]>;
   isVerified: boolean;
 }
 
-/** A client of an OAuth 2.0 server, which gives it tokens (RFC 6749 §4.4). */
+/** The OAuth 2.0 client credentials with which tokens are requested (RFC 6749 §4.4). */
 export interface OAuth2Access {
   tokenUrl: string;
   /** The address of the server, if its name is that of a Service. */
@@ -65,7 +68,7 @@ export interface OAuth2Access {
   clientId: string;
   clientSecret: string;
   scopes: readonly string[];
-  /** More fields of the question. */
+  /** Additional parameters of the token request. */
   params: Readonly<Record<string, string>>;
   serverName?: string;
   tls: TlsAccess;
@@ -74,7 +77,7 @@ export interface OAuth2Access {
 
 /** The secrets and certificates of a request. They are never logged, stored or shown. */
 export interface ScrapeAccess extends TlsAccess {
-  /** The header `authorization`. */
+  /** The value of the `authorization` header. */
   authorization?: string;
   oauth2?: OAuth2Access;
   proxy?: ScrapeProxy;
@@ -85,11 +88,11 @@ export interface ScrapeTarget {
   pool: string;
   url: string;
   /**
-   * Present if the target is not a Pod of this node. A user who may only create monitors chose its address, so it must not
-   * lead to the node itself. `address` is that of the Service which the URL names.
+   * Present if the target is not a Pod of this node. Its address was chosen by a user who may only be allowed to create
+   * monitors, so it must not lead to the node itself. `address` is that of the Service that the URL names.
    */
   outside?: { address?: string };
-  /** The server name that is asked for with TLS. */
+  /** The TLS server name to request. */
   serverName?: string;
   access?: ScrapeAccess;
   /** The labels of all its series: job, instance and others. */
@@ -98,7 +101,7 @@ export interface ScrapeTarget {
   timeoutMs: number;
   /** True when a sample's own label wins over that of the target. Otherwise the sample's label is renamed exported_NAME. */
   honorLabels: boolean;
-  /** True when a sample's own time counts. */
+  /** True if a sample's own timestamp is used. */
   honorTimestamps: boolean;
   relabelings: readonly Relabeling[];
   limits: ScrapeLimits;

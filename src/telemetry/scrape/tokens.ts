@@ -1,5 +1,5 @@
 /**
- * Tokens of OAuth 2.0 servers for scrapes. All targets with the same client share one for its lifetime.
+ * Fetches OAuth 2.0 tokens for scrapes. All targets with the same client share one token for its lifetime.
  * Source: RFC 6749 §2.3.1, §4.4 and §5.
  */
 import type { IncomingMessage } from 'node:http';
@@ -9,7 +9,7 @@ import type { OAuth2Access } from './target.ts';
 
 /** A token is replaced this long before it expires, since a scrape takes time. */
 const EARLY_MS = 10_000;
-/** An estimate, since an entry is made before its token arrives. */
+/** The estimated size of a token. A cache entry is created before its token arrives. */
 const TOKEN_BYTES = 4096;
 const ANSWER_BYTES_MAX = 1 << 20;
 
@@ -19,7 +19,10 @@ interface Token {
 }
 
 export interface Tokens {
-  /** Returns the header `authorization`. @throws Error when there is no token; it names no secret. */
+  /**
+   * Returns the value of the `authorization` header. @throws Error if no token can be obtained. The error contains no
+   * secret.
+   */
   authorizationFor(access: OAuth2Access, timeoutMs: number): Promise<string>;
   /** Forgets a token that a target refused. */
   forget(access: OAuth2Access): void;
@@ -84,7 +87,7 @@ export function createTokens(options: {
       const key = JSON.stringify(access);
       let token = known.get(key);
       if (token !== undefined && (await token).untilMs <= nowMs()) {
-        // Another target may have asked for the next one in the meantime.
+        // Another target may have requested a new token meanwhile.
         if (known.get(key) === token) known.delete(key);
         token = known.get(key);
       }
@@ -100,7 +103,7 @@ export function createTokens(options: {
   };
 }
 
-/** Reads JSON, or the form that some older servers answer with. */
+/** Parses a token response as JSON, or as the form encoding that some older servers use. */
 function fieldsOf(text: string): Record<string, unknown> {
   try {
     const value = JSON.parse(text) as unknown;

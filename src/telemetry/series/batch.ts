@@ -1,6 +1,7 @@
 /**
- * The series of one metric that a selector found, with the blocks that hold their values. Counters of a batch can be added up while they are
- * read: `sum(rate(x[5m]))` then computes its windows once for the sum, and not for each series.
+ * The series of one metric that a selector found, with the blocks that hold their values. The counters of a batch can
+ * be summed while they are decoded, so `sum(rate(x[5m]))` computes its windows once for the sum rather than for each
+ * series.
  */
 import { COLUMN, COUNTS_UP, ENTRY, type Places, RISES, VALUES_AT } from './block.ts';
 import { addIncreases, ends } from './increases.ts';
@@ -9,7 +10,7 @@ import type { StoredSeries } from './stored-series.ts';
 
 export class Batch implements Counters {
   readonly blocks: readonly Places[];
-  /** By their places in the blocks. */
+  /** The series, in the order of their entries in the blocks. */
   readonly series: StoredSeries[] = [];
 
   constructor(blocks: readonly Places[]) {
@@ -32,19 +33,19 @@ export class Batch implements Counters {
   }
 }
 
-/** One addition of some series that have the same times, block by block. */
+/** Sums several series that have the same timestamps, block by block. */
 class Addition {
   readonly #batch: Batch;
   readonly #asked: CountersAsked;
-  /** What the caller gets: -1 for a series that is not added. */
+  /** The result for each series, or -1 for a series that is not added. */
   readonly #until: Int32Array;
   /** The last value of each series so far. */
   readonly #last: Float64Array;
-  /** For each block the first value of each series. */
+  /** The first value of each series in each block. */
   readonly #firsts: Float64Array;
-  /** The place of the first sample of each block. */
+  /** The index of the first sample of each block. */
   readonly #starts: number[] = [];
-  /** The place of the next sample. */
+  /** The index of the next sample. */
   #at = 0;
 
   constructor(batch: Batch, asked: CountersAsked) {
@@ -59,8 +60,8 @@ class Addition {
   }
 
   /**
-   * Whether the counter did not begin again within a block or in memory, and has no values of another kind. To note for whole blocks that
-   * this holds makes no difference to a query.
+   * Whether the counter has no reset within a block or in memory, and only integer or decimal values. This is recorded
+   * for whole blocks, which makes no difference to a query's result.
    */
   #countsUp(place: number): boolean {
     const { series, blocks } = this.#batch;
@@ -77,7 +78,7 @@ class Addition {
     const last = this.#last;
     const at = this.#at;
     const any = (members[0] ?? 0) * ENTRY;
-    // The series have the same times, and so the same columns.
+    // The series have the same timestamps, and therefore the same time columns.
     if ((entries[any + VALUES_AT] ?? -1) < 0) return;
     const length = columns[entries[any + COLUMN] ?? 0]?.times.length ?? 0;
     const row = this.#starts.length * members.length;
@@ -100,7 +101,7 @@ class Addition {
     this.#at = at + length;
   }
 
-  /** Adds the samples in memory. */
+  /** Adds the samples that are still in memory. */
   addOpen(): void {
     const { members, sums } = this.#asked;
     const { series } = this.#batch;
@@ -130,7 +131,7 @@ class Addition {
     this.#at = at + count;
   }
 
-  /** Takes a counter out of the sums again that started over between two blocks. */
+  /** Subtracts a counter from the sums again, because it was reset between two blocks. */
   #takeAway(member: number): void {
     const entry = (this.#asked.members[member] ?? 0) * ENTRY;
     const own = this.#asked.sums[member]!;
@@ -156,7 +157,7 @@ class Addition {
     return until;
   }
 
-  /** The place of the sample before which a window may begin so low that zero lies within `ratio` times its increase. */
+  /** Returns the sample index before which a window may start so low that zero is within `ratio` times its increase. */
   #nearZeroUntil(member: number): number {
     const { ratio, longest, members } = this.#asked;
     const firsts = this.#firsts;
@@ -167,7 +168,7 @@ class Addition {
     let beyond = starts.length;
     for (let block = starts.length - 1; block >= 0; block--) {
       const end = starts[block + 1] ?? this.#at;
-      // The first block that no window reaches which begins in this one.
+      // Find the first block that lies beyond the reach of any window starting in this block.
       while (beyond > block + 1 && (starts[beyond - 1] ?? 0) >= end + longest) beyond--;
       const first = firsts[block * members.length + member] ?? 0;
       const highest = beyond < starts.length ? (firsts[beyond * members.length + member] ?? 0) : last;

@@ -1,4 +1,7 @@
-/** Reads the blocks of a selection, and only the outlines of those whose other samples are at no edge of the reader's windows. */
+/**
+ * Reads the blocks of a selection. If a block's outline has all samples at the edges of the query's windows, only the
+ * outline is read.
+ */
 import { ColumnPool, findInBlock, type Column, type Places } from './block.ts';
 import type { BlockRow, Database, OutlineRow } from './database.ts';
 import { findInOutline, hasEdges, SLOT_MS, type OutlineColumn } from './outline.ts';
@@ -7,9 +10,9 @@ import { SPAN_WINDOWS, spanOf, WINDOW_MS } from './window.ts';
 
 interface Asked {
   metric: number;
-  /** The ids of the series, in rising order. */
+  /** The ids of the series, in ascending order. */
   ids: readonly number[];
-  /** The first and the last window. */
+  /** The first and the last storage window to read. */
   first: number;
   last: number;
 }
@@ -21,16 +24,17 @@ export class BlockReader {
   readonly #fitting = new Map<OutlineColumn, boolean>();
 
   constructor(edges: Edges | undefined) {
-    // Steps that are no multiples of a slot have edges in all blocks, as has a single short window.
+    // Outlines do not help if the step is not a multiple of a slot, or for a single short window, because then every
+    // block has window edges.
     const isWorth =
       edges !== undefined &&
       (edges.steps === 1 ? edges.rangeMs > SPAN_WINDOWS * WINDOW_MS : edges.stepMs % SLOT_MS === 0);
     this.#edges = isWorth ? edges : undefined;
   }
 
-  /** Finds the series of one metric, in the oldest block first. @throws DamagedBlock */
+  /** Finds the series of one metric, oldest block first. @throws DamagedBlock */
   read(database: Database, { metric, ids, first, last }: Asked): Places[] {
-    // A thinned block holds a whole span; the others before the first window are too old.
+    // A downsampled block covers a whole span. Other blocks before the first window are too old.
     const isWanted = ({ level, window }: { level: number; window: number }): boolean => level > 0 || window >= first;
     const whole = (from: number, to: number): Places[] =>
       database

@@ -1,22 +1,28 @@
 /**
- * Samples of many series as one value of the database.
- * Series that were scraped together have the same times, which are written once.
+ * A block stores the samples of many series as one database value. Series that were scraped together have the same
+ * timestamps, which are written only once.
  *
  *   block   = version, columns of times, series
  *   times   = count, first time, length in bytes, differences from one time to the next (numbers.ts)
- *   series  = count; for each: id (difference to the one before), column, length in bytes × 2 + 1 if the values only rise;
+ *   series  = count; for each: id (difference to the previous one), column, length in bytes × 2 + 1 if the values only rise;
  *             then all their values (numbers.ts)
  */
 import { Bytes, Cursor, DamagedBlock } from './bytes.ts';
 import { isDecimal, readNumbers, writeNumbers } from './numbers.ts';
 import { STALE } from './series.ts';
 
-/** Version 1 had columns of fewer forms; it is still read. */
+/** The block format version. Version 1, which had fewer column encodings, can still be read. */
 const VERSION = 2;
-/** The most times in all columns of a block. A damaged block could ask for more memory than there is. */
+/**
+ * The maximum number of timestamps in all columns of a block. A damaged block could otherwise request more memory than
+ * exists.
+ */
 const TIMES_MAX = 2 ** 24;
 
-/** The samples of a series from index `from` to before `to`. Parts with equal times should share one array. */
+/**
+ * The samples of a series from index `from` up to but excluding `to`. Ranges with equal timestamps should share one
+ * array.
+ */
 export interface Part {
   readonly id: number;
   readonly times: Float64Array;
@@ -25,7 +31,7 @@ export interface Part {
   readonly to: number;
 }
 
-/** Takes `parts` in the order of their ids, each with at least one sample. */
+/** Encodes a block. `parts` must be sorted by id, and each must have at least one sample. */
 export function encodeBlock(parts: readonly Part[]): Uint8Array {
   const columns = new Columns();
   const directory = new Bytes();
@@ -65,7 +71,7 @@ class Columns {
   #last = -1;
 
   indexOf(times: Float64Array, from: number, to: number): number {
-    // Most series follow one with the same times.
+    // Most series have the same timestamps as the previous one.
     const last = this.#list[this.#last];
     if (last !== undefined && last.times === times && last.from === from && last.to === to) return this.#last;
     const known = this.#found.get(times) ?? new Map<number, number>();
@@ -93,7 +99,7 @@ class Columns {
   }
 }
 
-/** One series in a block that was read: its values are still encoded. */
+/** One series of a block that has been read. Its values are still encoded. */
 export interface Stored {
   readonly id: number;
   readonly times: Float64Array;
@@ -102,14 +108,17 @@ export interface Stored {
 }
 
 /**
- * Columns that were read already. The blocks of all metrics of one scrape have equal ones, which then are one object: what is computed of it
- * serves all their series.
+ * A cache of decoded time columns. The blocks of all metrics from one scrape have equal columns, which become one
+ * object, so anything computed from it serves all their series.
  */
 export class ColumnPool<Column> {
-  /** The columns and their bytes, by their first times and lengths. */
+  /** The columns with their encoded bytes, keyed by first timestamp and length. */
   readonly #known = new Map<number, { code: Uint8Array; column: Column }>();
 
-  /** Returns the column with this code, whose beginning is the count, the first time and the length of the rest. */
+  /**
+   * Returns the column at the cursor, from the cache if possible. Its encoding starts with the count, the first
+   * timestamp and the length of the rest.
+   */
   read(cursor: Cursor, decode: (cursor: Cursor) => Column): Column {
     const start = cursor.at;
     const count = cursor.varint();
@@ -132,29 +141,35 @@ export class ColumnPool<Column> {
 /** The times that some series of a block share. */
 export interface Column {
   readonly times: Float64Array;
-  /** Of an outline: the number of samples since the one before, this one included. */
+  /** Only in an outline: for each entry, the number of samples since the previous entry, including this one. */
   readonly counts?: Float64Array;
 }
 
-/** Where the values of some series are in a block, by their places in a list of ids. */
+/** The locations in a block of the values of some series, indexed by each series' position in a list of ids. */
 export interface Places<C extends Column = Column> {
   readonly data: Uint8Array;
   readonly columns: readonly C[];
   /** `ENTRY` numbers for each series. */
   readonly entries: Int32Array;
-  /** The column of all series, when each of them is in the block and has the same. */
+  /** The column shared by all series, if every series is in the block and uses the same one. */
   readonly only: C | undefined;
-  /** True of an outline. */
+  /** True if the data is an outline, which also stores counter losses. */
   readonly hasLosses: boolean;
 }
 
-/** The numbers of an entry: the place of the values, or -1 for a series that is not in the block; the index of the column; */
+/**
+ * The number of fields in an entry: the offset of the values (-1 if the series is not in the block), the column index,
+ * whether the values rise, and the offset of the losses.
+ */
 export const ENTRY = 4;
 export const [VALUES_AT, COLUMN, RISES, LOSSES_AT] = [0, 1, 2, 3] as const;
-/** What `RISES` says of values that only rise and are integers or decimals, and so finite; it is 1 for others that rise, 0 for those that fall. */
+/**
+ * The value of the `RISES` field for values that only rise and are integers or decimals, and therefore finite. It is 1
+ * for other rising values, and 0 for values that fall.
+ */
 export const COUNTS_UP = 2;
 
-/** A time in milliseconds leaves room for so many lengths in the integers that a number holds exactly. */
+/** The number of distinct lengths that can be combined with a millisecond timestamp in one safe integer. */
 const COUNTS = 4096;
 
 function isEqual(code: Uint8Array, data: Uint8Array, from: number, to: number): boolean {
@@ -184,7 +199,7 @@ export function readBlock(data: Uint8Array, pool: ColumnPool<Column> = new Colum
   return found;
 }
 
-/** Finds the series with these ids, which are in rising order. @throws DamagedBlock */
+/** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
 export function findInBlock(data: Uint8Array, ids: readonly number[], pool: ColumnPool<Column>): Places {
   const cursor = new Cursor(data);
   return findPlaces(cursor, { ids, columns: readColumns(cursor, pool), hasLosses: false });

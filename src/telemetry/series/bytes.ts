@@ -1,4 +1,4 @@
-/** A buffer that grows while it is written, and a reader of the same numbers. */
+/** A growable byte buffer for writing numbers, and a cursor for reading them back. */
 
 export class Bytes {
   #data = new Uint8Array(4096);
@@ -16,7 +16,7 @@ export class Bytes {
     this.#data[this.length++] = value;
   }
 
-  /** Writes an integer up to 2^53 with 7 bits a byte, the lowest first. */
+  /** Writes an integer up to 2^53 as a varint: 7 bits per byte, least significant first. */
   varint(value: number): void {
     let rest = value;
     while (rest >= 128) {
@@ -76,5 +76,5 @@ export class Cursor {
   }
 }
 
-/** Thrown when a stored block does not have the form in which blocks are written. */
+/** Thrown when a stored block is malformed. */
 export class DamagedBlock extends Error {}

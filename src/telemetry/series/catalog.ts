@@ -1,4 +1,4 @@
-/** All series that the store knows, by labels and by metric. */
+/** The catalog of all series in the store, indexed by labels and by metric. */
 import { labelsOfKey, tidyKeyOf, unnamedHash } from './labels.ts';
 import { compileMatcher, compileMatchers } from './matchers.ts';
 import type { Labels, Matcher } from './series.ts';
@@ -8,22 +8,22 @@ export interface KnownSeries {
   readonly id: number;
   readonly key: string;
   readonly labels: Labels;
-  /** See `unnamedHash`. */
+  /** The hash of the labels without the metric name. See `unnamedHash`. */
   readonly unnamed: number;
-  /** The first and the last time with samples, as far as written blocks tell. */
+  /** The first and the last time with samples, according to the written blocks. */
   sinceMs: number;
   untilMs: number;
   /** Samples that are not in a block yet. */
   open: OpenSamples | undefined;
 }
 
-/** The most distinct texts that series share. */
+/** The maximum number of distinct label strings that are shared between series. */
 const SHARED_MAX = 1_000_000;
 
 export class Catalog {
   #byKey = new Map<string, KnownSeries>();
   #byMetric = new Map<string, Set<KnownSeries>>();
-  /** A collector that passes the same labels object again saves the work of making its key. */
+  /** The series keyed by labels object. A collector that passes the same object again avoids building the key. */
   #byObject = new WeakMap<Labels, KnownSeries>();
   #texts = new Map<string, string>();
   /** The highest series id that was given out. */
@@ -80,7 +80,7 @@ export class Catalog {
     this.forgetObjects();
   }
 
-  /** Forgets which objects were passed, after series were removed. */
+  /** Clears the caches of labels objects and shared strings. Call it after series were removed. */
   forgetObjects(): void {
     this.#byObject = new WeakMap();
     this.#texts = new Map();
@@ -91,7 +91,7 @@ export class Catalog {
     return this.#byKey.values();
   }
 
-  /** The series that fit, grouped by metric, in the order of their ids. @throws SelectorProblem */
+  /** Yields the matching series, grouped by metric and sorted by id. @throws SelectorProblem */
   *select(matchers: readonly Matcher[], fromMs: number, toMs: number): Generator<[string, KnownSeries[]]> {
     const names = matchers.filter(({ name }) => name === '__name__').map((matcher) => compileMatcher(matcher));
     const exact = matchers.find(({ name, type }) => name === '__name__' && type === '=');
@@ -105,7 +105,7 @@ export class Catalog {
     }
   }
 
-  /** Keeps only a part of the samples in memory: those from index `from` to before `to`. */
+  /** Trims the samples in memory, keeping those from index `from` up to but excluding `to`. */
   cut(keep: (times: Float64Array, count: number) => [from: number, to: number]): void {
     const cut = new Cut();
     for (const series of this.all()) {

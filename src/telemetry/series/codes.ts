@@ -1,21 +1,22 @@
 /**
- * Columns of numbers in which each has the same number of bytes, so that reading one does not depend on the one before.
+ * Fixed-width encodings for columns of numbers, in which reading one number does not depend on the length of the
+ * previous one.
  *
- *   codes = width, a code of `width` bytes for each difference (zigzag, the lowest byte first), varints of the differences that do not fit:
- *           their codes have all bits set
- *   whole = the number of low bytes that are left out since they are 0 in all values (0, 2 or 4), the other bytes of each double
+ *   codes = width, a code of `width` bytes for each difference (zigzag, little-endian), varints of the differences that do not fit,
+ *           whose codes have all bits set
+ *   whole = the number of low bytes omitted because they are 0 in all values (0, 2 or 4), then the other bytes of each double
  */
 import type { Bytes } from './bytes.ts';
 
-/** The form of integers with codes; that of others with decimals is higher by their number. */
+/** The form byte for fixed-width integers. For decimal values, the number of decimals is added to it. */
 export const FORM_CODES = 16;
-/** The powers of ten, since `**` costs as much as to read a short column. */
+/** Precomputed powers of ten, because `**` costs as much as reading a short column. */
 export const POWERS: readonly number[] = Array.from({ length: 10 }, (_, exponent) => 10 ** exponent);
 const WIDTHS = [1, 2, 3] as const;
-/** A column of codes may be larger than one of varints by this factor, for it is read several times faster. */
+/** A fixed-width column may be larger than a varint column by this factor, because it is read several times faster. */
 const LARGER_MAX = 1.2;
 
-/** The differences from one integer to the next, before it is known how they are written. */
+/** The differences between consecutive integers, collected before their encoding is chosen. */
 export class Differences {
   codes = new Float64Array(256);
   count = 0;
@@ -29,7 +30,7 @@ export class Differences {
     this.codes[this.count++] = difference >= 0 ? difference * 2 : difference * -2 - 1;
   }
 
-  /** The best width; undefined when varints are much smaller, as those of numbers that seldom change. */
+  /** Returns the best code width, or undefined if varints are much smaller, as for numbers that seldom change. */
   width(): number | undefined {
     let varints = 0;
     let isRun = false;
@@ -71,7 +72,7 @@ export class Differences {
   }
 }
 
-/** The code with all bits set. */
+/** Returns the code with all bits set. */
 const limitOf = (width: number): number => 2 ** (8 * width) - 1;
 
 function lengthOf(code: number): number {
@@ -80,7 +81,10 @@ function lengthOf(code: number): number {
   return length;
 }
 
-/** The place of the next difference that has no code. It is no part of a result, since an object for each costs more than to read it. */
+/**
+ * The offset of the next difference that did not fit into a code. It is module state, because returning an object for
+ * each difference would cost more than reading it.
+ */
 let longAt = 0;
 
 function nextDifference(data: Uint8Array): number {
@@ -94,7 +98,7 @@ function nextDifference(data: Uint8Array): number {
   }
 }
 
-/** Reads `count` values of the column at `at`, with its form, into `target` from index `to` on. */
+/** Decodes `count` values of the column at `at`, which starts with its form byte, into `target` from index `to`. */
 export function readCodes(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
   const scale = POWERS[(data[at] ?? 0) - FORM_CODES] ?? 1;
   const width = data[at + 1] ?? 0;
@@ -102,7 +106,7 @@ export function readCodes(data: Uint8Array, at: number, count: number, target: F
   const first = at + 2;
   longAt = first + count * width;
   let integer = 0;
-  // A loop for each width: a test of the width inside would cost as much as the rest.
+  // There is a separate loop for each width, because testing the width inside the loop would cost as much as the rest.
   let position = first;
   if (width === 1)
     for (let next = to; next < end; next++) {
@@ -124,11 +128,12 @@ export function readCodes(data: Uint8Array, at: number, count: number, target: F
       integer += code === 0xffffff ? nextDifference(data) : (code >>> 1) ^ -(code & 1);
       target[next] = integer;
     }
-  // The nearest double of the fraction is the value that was written: a product with the inverse could be another.
+  // Division gives the nearest double to the fraction, which is the value that was written. Multiplying by the inverse
+  // might not.
   if (scale !== 1) for (let next = to; next < end; next++) target[next] = (target[next] ?? 0) / scale;
 }
 
-/** Reads an integer of 7 bits a byte, the lowest first. */
+/** Reads a varint: 7 bits per byte, least significant first. */
 export function readLong(data: Uint8Array, at: number): { value: number; end: number } {
   let value = 0;
   let factor = 1;
@@ -151,14 +156,15 @@ export function writeWhole(bytes: Bytes, values: Float64Array, from: number, to:
   for (let at = 0; at < octets.length; at++) if (at % 8 >= left) bytes.octet(octets[at] ?? 0);
 }
 
-/** Room for a few doubles, and for the same as pairs of integers. */
+/** A scratch buffer for doubles, with a view of them as pairs of 32-bit integers. */
 const doubles = new Float64Array(256);
 const halves = new Uint32Array(doubles.buffer);
 
 export function readWhole(data: Uint8Array, at: number, count: number, target: Float64Array, to: number): void {
   const left = data[at] ?? 0;
   let position = at + 1;
-  // Many doubles are put together before the first is read: a number that is read right after its parts were written would have to wait.
+  // Many doubles are assembled before the first is read, because reading a double right after writing its halves would
+  // stall.
   for (let done = 0; done < count; done += doubles.length) {
     const length = Math.min(doubles.length, count - done);
     for (let half = 0; half < length * 2; half += 2) {

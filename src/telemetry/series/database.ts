@@ -1,7 +1,8 @@
 /**
- * The SQLite file of a store: blocks of samples, the journal of samples that are in no block yet, and the labels of the series.
- * Owns: the tables; putting a damaged file aside.
- * Never: the format of blocks (block.ts), or times other than windows.
+ * The SQLite file of the series store: blocks of samples, the journal of samples that are not in a block yet, and the
+ * labels of the series.
+ * Owns: the tables; moving a damaged file aside.
+ * Never: the block format (block.ts), or times other than windows.
  */
 import { existsSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -10,9 +11,9 @@ import { messageOf } from '#src/base/fault.ts';
 import { encodeBlock, type Part } from './block.ts';
 import { encodeOutline } from './outline.ts';
 
-/** The version of the tables, raised when they change. A file of another version is put aside. */
+/** The schema version, incremented with every schema change. A file of another version is moved aside. */
 const VERSION = 1;
-/** Pages of 16 KB make no query faster. */
+/** The SQLite page size. Pages of 16 KB do not make any query faster. */
 const PAGE_BYTES = 4096;
 /** SQLite's write-ahead log is cut to this size after use. */
 const LOG_BYTES_MAX = 8 << 20;
@@ -85,7 +86,7 @@ export class Database {
   readonly #statements = new Map<string, StatementSync>();
   readonly #metrics = new Map<string, number>();
 
-  /** @throws when the file is damaged or of another version */
+  /** Opens the database. @throws if the file is damaged or has another schema version */
   constructor(path: string) {
     this.#database = new DatabaseSync(path);
     try {
@@ -143,9 +144,9 @@ export class Database {
       work();
       this.#database.exec('COMMIT');
     } catch (error) {
-      // A full disk ends the transaction by itself.
+      // On a full disk, SQLite has already rolled the transaction back.
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK');
-      // Metrics that got their ids in this transaction may not have them any more.
+      // Metric ids that were assigned in this transaction may have been rolled back.
       this.#metrics.clear();
       for (const { id, name } of this.#database.prepare('SELECT id, name FROM metric').all())
         this.#metrics.set(String(name), Number(id));
@@ -176,7 +177,7 @@ export class Database {
     return (this.#number('PRAGMA page_count') - this.#number('PRAGMA freelist_count')) * PAGE_BYTES;
   }
 
-  /** Gives free pages back to the disk, some at a time. */
+  /** Returns up to `pages` free pages to the file system. */
   shrink(pages: number): void {
     if (this.#number('PRAGMA freelist_count') > 0) this.#database.exec(`PRAGMA incremental_vacuum(${pages})`);
   }
@@ -189,7 +190,7 @@ export class Database {
 const BESIDE = ['', '-wal', '-shm'];
 const DAMAGED = '.damaged';
 
-/** Renames the file, over one that was put aside before: the disk holds one damaged file at most. */
+/** Renames a damaged file. It overwrites any earlier one, so the disk holds at most one damaged file. */
 export function putAside(path: string): string {
   for (const end of BESIDE) {
     rmSync(path + DAMAGED + end, { force: true });
@@ -198,18 +199,18 @@ export function putAside(path: string): string {
   return path + DAMAGED;
 }
 
-/** The free space of the disk with this file. */
+/** Returns the free space in MB on the disk that holds this file. */
 export function freeMb(path: string): number | 'an unknown number of' {
   try {
     const { bavail, bsize } = statfsSync(dirname(path));
     return Math.floor((bavail * bsize) / 2 ** 20);
   } catch {
-    // The folder may be gone.
+    // The directory may no longer exist.
     return 'an unknown number of';
   }
 }
 
-/** What an SQLite failure means for the store. */
+/** Classifies a SQLite error as a damaged file, a lack of space or a bug. */
 export function failureOf(error: unknown): { kind: 'damaged' | 'no room' | 'mistake'; message: string } {
   const code = Number((error as { errcode?: number }).errcode ?? 0) & 255;
   const message = messageOf(error);

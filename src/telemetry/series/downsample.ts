@@ -1,21 +1,24 @@
-/** Thins old samples: chooses the few that are kept. */
+/** Downsamples old data by choosing the few samples that are kept. */
 import { STALE } from './series.ts';
 
-/** The endings of counters' names. Series with other names are judged by their values. */
+/** Matches the name suffixes of counters. Series with other names are classified by their values. */
 const COUNTER = /_(total|count|sum|bucket)$/;
-/** A series without such a name is a counter if at most one value in this many is below the previous one. */
+/**
+ * A series without a counter suffix is treated as a counter if at most one value in this many is lower than the
+ * previous one.
+ */
 const FALLS_OF_A_GAUGE = 8;
 /**
- * A series with such a name is no counter if it resets more often than once in this many samples, and more than a few times
- * in all.
+ * A series with a counter suffix is not treated as a counter if it resets more often than once in this many samples,
+ * and more than a few times in total.
  */
 const FALLS_OF_NO_COUNTER = 4;
 const FALLS_OF_ANY_COUNTER = 10;
 
 /**
- * Returns the indexes of the samples that stay: the last one of each interval, so that a counter loses nothing of its increase; where a
- * counter begins again, also the last before and the first after; and stale markers with the last sample before them. `intervalMs` counts
- * from 1970, so that series of one scrape keep the same times.
+ * Returns the indices of the samples to keep: the last one of each interval, so that a counter loses none of its
+ * increase; the samples just before and after a counter reset; and staleness markers with the sample before them.
+ * Intervals are aligned to 1970, so that series of one scrape keep the same timestamps.
  */
 export function keptSamples(
   { name, times, values }: { name: string; times: Float64Array; values: Float64Array },
@@ -41,7 +44,10 @@ function isCounter(name: string, values: Float64Array): boolean {
   return count <= FALLS_OF_ANY_COUNTER || count * FALLS_OF_NO_COUNTER <= values.length;
 }
 
-/** A sample at the very end of an interval belongs to it: windows of queries include their right edge. */
+/**
+ * Returns the interval number of a sample. A sample exactly at the end of an interval belongs to it, because query
+ * windows include their right edge.
+ */
 function slot(time: number | undefined, intervalMs: number): number {
   return Math.ceil((time ?? 0) / intervalMs);
 }

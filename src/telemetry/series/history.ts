@@ -1,6 +1,6 @@
 /**
- * The samples on disk and how they get there: the journal, the closing of windows, and the handling of a full disk or a damaged file.
- * Read next: retention.ts (thinning and deletion).
+ * Persists samples to disk: the journal, the closing of windows, and the handling of a full disk or a damaged file.
+ * Read next: retention.ts (downsampling and deletion).
  */
 import { messageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -43,16 +43,16 @@ const DAMAGED: ExpiringProblemKind = {
 
 /** The interval at which new samples are written to the journal. A crash loses the samples since the last write. */
 const JOURNAL_MS = 60_000;
-/** The time between the end of a window and its closing: samples of slow scrapes still belong to it. */
+/** The delay between the end of a window and its closing, so that samples of slow scrapes still get into it. */
 const LATE_MS = 60_000;
 /** The number of windows that stay in memory while nothing can be written. */
 const OPEN_WINDOWS_MAX = 4;
 /**
- * Samples that are ahead of the clock by more than this were taken before it was set back; such samples are never accepted
- * from senders.
+ * Samples that are further ahead of the clock than this were taken before the clock was set back. Such samples are
+ * never accepted from senders.
  */
 const AHEAD_MS = SENT_AHEAD_MS_MAX + 60_000;
-/** The time that a clock must stay behind before the samples from its future are deleted: it may be wrong for a moment only. */
+/** How long the clock must stay behind before future-dated samples are deleted. It may be wrong only briefly. */
 const BEHIND_MS = 600_000;
 
 export interface HistoryOptions extends UpkeepLimits {
@@ -77,7 +77,7 @@ export class History {
   #newestMs = -Infinity;
   #behindSinceMs: number | undefined;
   #checkedMs = Infinity;
-  /** The last time before the clock jumped forward, while it may still return. */
+  /** The last time seen before the clock jumped forward. It is set while the clock may still jump back. */
   #jumpedFromMs: number | undefined;
   /** The first window that is not closed. */
   #openWindow = -Infinity;
@@ -108,7 +108,9 @@ export class History {
     for (const series of held) this.#adopt(series);
   }
 
-  /** Returns undefined when the file cannot be used now, or was damaged and is put aside. */
+  /**
+   * Opens the database. Returns undefined if the file is temporarily unusable, or was damaged and has been moved aside.
+   */
   #opened(): Database | undefined {
     const { path } = this.#options;
     let database: Database | undefined;
@@ -118,7 +120,7 @@ export class History {
       return database;
     } catch (error) {
       database?.close();
-      // The catalog may hold a part of the file's series.
+      // The catalog may have been partly loaded from the file.
       this.#catalog.clear();
       const { kind, message } = failureOf(error);
       if (kind === 'no room') this.#complain(message);
@@ -141,7 +143,7 @@ export class History {
     }
   }
 
-  /** Takes over a series with samples from before the file was opened. */
+  /** Carries over a series whose samples were collected before the file was opened. */
   #adopt({ labels, open, sinceMs, untilMs }: KnownSeries): void {
     const series = this.#catalog.find(labels) ?? this.#catalog.create(labels, sinceMs);
     series.untilMs = Math.max(series.untilMs, untilMs);
@@ -174,7 +176,7 @@ export class History {
   }
 
   #complain(message: string): void {
-    // SQLite calls a full disk by several names.
+    // SQLite reports a full disk through several different errors, so the free space is included.
     const problem = `${message}; the disk has ${freeMb(this.#options.path)} MB free`;
     if (this.#problem === undefined)
       this.#options.log.warn('the history of metrics cannot be written; the newest samples stay in memory', {
@@ -184,7 +186,7 @@ export class History {
     this.#options.log.problems.failed(NOT_WRITTEN, problem);
   }
 
-  /** Returns false when nothing was written. */
+  /** Runs a write transaction. Returns false if nothing was written. */
   #write(work: (database: Database) => void): boolean {
     const database = this.#database;
     if (database === undefined) {
@@ -236,7 +238,7 @@ export class History {
     }
   }
 
-  /** Writes samples of closed windows. What cannot be written now continues waiting. */
+  /** Writes late samples for closed windows. Samples that cannot be written now stay queued. */
   writeLate(late: LateSamples): void {
     if (late.count === 0) return;
     const write = late.prepare(this.#catalog);
@@ -249,9 +251,10 @@ export class History {
     if (steadyMs >= CLOCK_TRUSTED_MS) this.#jumpedFromMs = undefined;
     this.#checkedMs = nowMs;
     this.#checkClock(nowMs);
-    // A journal from the future means that the clock was set back.
+    // A journal time in the future means that the clock was set back.
     if (nowMs - this.#journalMs >= JOURNAL_MS || nowMs < this.#journalMs) this.#writeJournal(nowMs);
-    // A closed window takes no more samples. If the clock returns after longer than this, it is past the window that it has left.
+    // A closed window accepts no more samples, so after a forward jump, closing waits for one window length. If the
+    // clock jumps back later than that, it is already past the window that it left.
     if (this.#jumpedFromMs === undefined || steadyMs >= WINDOW_MS) this.#closeWindows(nowMs);
     if (this.#problem === undefined && this.#database !== undefined)
       try {
@@ -315,14 +318,17 @@ export class History {
     });
   }
 
-  /** After a clock was set back, new samples would be older than the last ones until it has caught up. */
+  /**
+   * Handles a clock that was set back. New samples would otherwise be older than the latest stored ones until the clock
+   * caught up.
+   */
   #checkClock(nowMs: number): void {
     if (this.#newestMs <= nowMs + AHEAD_MS) {
       this.#behindSinceMs = undefined;
       return;
     }
     this.#behindSinceMs ??= nowMs;
-    // Alerts see no samples during this wait, which is needless when the clock has only returned from a jump.
+    // Alerts see no samples during this wait, so it is skipped if the clock has merely returned from a forward jump.
     const hasReturned = nowMs >= (this.#jumpedFromMs ?? Infinity);
     if (!hasReturned && nowMs - this.#behindSinceMs < BEHIND_MS) return;
     this.#options.log.warn(

@@ -1,12 +1,15 @@
-/** Reads columns of counters only for their increases, and adds those to the increases of other counters. */
+/** Decodes only the increases of counter columns, and adds them to the increases of other counters. */
 import { FORM_CODES, POWERS } from './codes.ts';
 
-/** The first and the last value of the column that was read last. An object for each would cost as much as to read it. */
+/**
+ * The first and the last value of the most recently read column. Returning an object for each column would cost as much
+ * as reading it.
+ */
 export const ends = new Float64Array(2);
 
 /**
- * Adds the increases of a column that only rises to `sums`, at the places of its values from `to` on; the first value has none. A `sign` of -1
- * takes them away again.
+ * Adds the increases of a column that only rises to `sums`, starting at index `to`. The first value has no increase. A
+ * `sign` of -1 subtracts them again.
  */
 export function addIncreases(
   data: Uint8Array,
@@ -21,7 +24,7 @@ export function addIncreases(
   else addVarints(data, at, count, sums, to, sign);
 }
 
-/** The place at which the next varint begins. */
+/** The offset of the next varint. */
 let position = 0;
 
 function varint(data: Uint8Array): number {
@@ -39,12 +42,12 @@ function varint(data: Uint8Array): number {
   }
 }
 
-/** Twice the number whose code this is. */
+/** Returns twice the number that a zigzag code represents. */
 const doubled = (code: number): number => (code % 2 === 0 ? code : -1 - code);
 
 function addVarints(data: Uint8Array, at: number, count: number, sums: Float64Array, to: number, sign: number): void {
   const scale = POWERS[data[at] ?? 0] ?? 1;
-  // The codes of rising numbers are twice the differences.
+  // For rising numbers, the zigzag codes are twice the differences.
   const unit = (0.5 / scale) * sign;
   const end = to + count;
   position = at + 1;
@@ -79,7 +82,7 @@ function addCodes(data: Uint8Array, at: number, count: number, sums: Float64Arra
   first = doubled(first === limit ? varint(data) : first);
   place += width;
   ends[0] = first / 2 / scale;
-  // Sums of integers with 32 bits are added faster than others.
+  // 32-bit integers are summed faster than other numbers.
   let total = 0;
   let long = first;
   if (width === 1)

@@ -1,9 +1,12 @@
-/** The journal: samples that are in no block yet, written every minute as one block of all series, so that a crash does not lose them. */
+/**
+ * The journal holds samples that are not in a block yet. They are written every minute as one block of all series, so
+ * that a crash does not lose them.
+ */
 import { type Part, type Stored, valuesOf } from './block.ts';
 import type { Catalog, KnownSeries } from './catalog.ts';
 import { Scrape } from './open-samples.ts';
 
-/** The samples that came after the last entry of the journal. */
+/** Returns the samples that arrived after the last journal entry. */
 export function unwritten(catalog: Catalog): { parts: Part[]; untilMs: number } {
   const parts: Part[] = [];
   let untilMs = 0;
@@ -20,7 +23,7 @@ interface Member {
   values: Float64Array;
 }
 
-/** Puts the samples of a journal back into memory, those of one scrape together. */
+/** Loads the samples of a journal block back into memory, one scrape at a time. */
 export function replay(block: readonly Stored[], byId: ReadonlyMap<number, KnownSeries>, fromMs: number): void {
   const columns = new Map<Float64Array, Member[]>();
   for (const stored of block) {
@@ -34,7 +37,7 @@ export function replay(block: readonly Stored[], byId: ReadonlyMap<number, Known
     for (const [at, time] of times.entries()) if (time >= fromMs) replayScrape(new Scrape(time), members, at);
 }
 
-/** A function of its own: as a loop within the others V8 would compile all of them again for each scrape. */
+/** This is a separate function because, as a nested loop, it would make V8 recompile all the loops for each scrape. */
 function replayScrape(scrape: Scrape, members: readonly Member[], at: number): void {
   for (const { series, values } of members) {
     series.open ??= scrape.begin();

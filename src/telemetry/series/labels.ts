@@ -1,4 +1,4 @@
-/** The key of a set of labels, and the form in which a store keeps labels. */
+/** Keys for label sets, and the normalized form in which the store keeps labels. */
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import type { Labels } from './series.ts';
 
@@ -6,8 +6,8 @@ const NAME_END = '\u0000';
 const VALUE_END = '\u0001';
 
 /**
- * Returns a key that is equal for equal labels, whatever their order. Keys sort as Prometheus sorts series.
- * @param except the name of a label that does not count
+ * Returns a key that is equal for equal labels, regardless of their order. Keys sort as Prometheus sorts series.
+ * @param except the name of a label to ignore
  */
 export function keyOf(labels: Labels, except?: string): string {
   let key = '';
@@ -31,7 +31,8 @@ function keyOfNames(labels: Labels, names: readonly string[]): string {
 }
 
 /**
- * A number for the labels of a key from `keyOf` but the metric's name. It is equal for series that differ only by that, and hardly ever for others.
+ * Hashes a label key, ignoring the metric name. The hash is equal for series that differ only by name, and almost never
+ * for others.
  */
 export function unnamedHash(key: string): number {
   const name = `__name__${NAME_END}`;
@@ -49,7 +50,10 @@ export function unnamedHash(key: string): number {
   return (low >>> 0) + (high >>> 11) * 2 ** 32;
 }
 
-/** The labels of a key from `keyOf`, without empty ones. `share` returns the same string for equal texts, which saves memory. */
+/**
+ * Converts a label key back into labels, without empty ones. `share` returns the same string instance for equal texts,
+ * which saves memory.
+ */
 export function labelsOfKey(key: string, share: (text: string) => string): Labels {
   const labels: Record<string, string> = {};
   for (const pair of key.split(VALUE_END)) {
@@ -59,7 +63,9 @@ export function labelsOfKey(key: string, share: (text: string) => string): Label
   return labels;
 }
 
-/** The key of labels as a store keeps them: without empty ones, which equal missing ones. */
+/**
+ * Returns the key under which the store keeps these labels. Empty labels are dropped, because they equal missing ones.
+ */
 export function tidyKeyOf(labels: Labels): string {
   for (const name in labels) {
     if (labels[name] !== '') continue;

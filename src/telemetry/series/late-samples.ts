@@ -1,6 +1,6 @@
 /**
- * Samples of closed windows, as agents send them that were cut off for a while. They wait in memory and are put into their blocks together,
- * since each block is rewritten.
+ * Samples for windows that are already closed, as sent by agents that were disconnected for a while. They are buffered
+ * in memory and merged into their blocks together, because each affected block must be rewritten.
  */
 import { encodeBlock, type Part, readBlock, type Stored, valuesOf } from './block.ts';
 import type { Catalog } from './catalog.ts';
@@ -12,11 +12,11 @@ import { SPAN_WINDOWS, spanOf, windowOf } from './window.ts';
 
 interface Waiting {
   labels: Labels;
-  /** The values by their times. */
+  /** The sample values, keyed by timestamp. */
   samples: Map<number, number>;
 }
 
-/** The samples of one series in one window, by rising times. */
+/** The samples of one series in one window, in ascending time order. */
 interface Late {
   id: number;
   times: number[];
@@ -82,7 +82,7 @@ function putLate(
 ): void {
   const span = spanOf(window);
   const rows = database.rows<BlockRow>('blocks', metric, span, span + SPAN_WINDOWS - 1);
-  // A span that was thinned has one block, which must stay the only one.
+  // A downsampled span has a single block, which must remain its only one.
   const whole = rows.find(({ level }) => level > 0);
   const before = whole ?? rows.find((row) => row.window === window);
   const parts = merged(before === undefined ? [] : readBlock(before.data), late);
@@ -90,7 +90,7 @@ function putLate(
   else database.putBlock({ metric, window: span, level: whole.level }, thinned(readBlock(encodeBlock(parts)), name));
 }
 
-/** Adds samples to those of a block. A time that the block has already keeps its value. */
+/** Merges late samples into those of a block. A timestamp that the block already has keeps its value. */
 function merged(before: readonly Stored[], late: readonly Late[]): Part[] {
   const known = new Map(before.map((stored) => [stored.id, stored]));
   // Series of one scrape keep sharing their timestamps.

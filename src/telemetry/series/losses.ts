@@ -1,7 +1,10 @@
-/** What counters lose when they begin again. */
+/** Computes the amounts that counters lose when they are reset. */
 import { STALE } from './series.ts';
 
-/** Writes to `losses`, for each value, the one before it if the counter began again there, else 0. Stale markers do not count. */
+/**
+ * Fills `losses` with one entry per value: the previous value if the counter was reset there, otherwise 0. Staleness
+ * markers are ignored.
+ */
 export function lossesBetween(
   values: Float64Array,
   losses: Float64Array = new Float64Array(values.length),

@@ -2,13 +2,13 @@
 import { compileRegexp, RegexpProblem } from '#src/base/re2.ts';
 import type { Labels, Matcher } from './series.ts';
 
-/** The number of values whose answer is remembered for each regular expression. */
+/** The number of values whose match result is cached for each regular expression. */
 const REMEMBERED_MAX = 100_000;
 
 /** Thrown when a regular expression of a selector is invalid or takes too long. */
 export class SelectorProblem extends Error {}
 
-/** Returns a test for the value of one label; '' stands for a missing label. @throws SelectorProblem */
+/** Returns a predicate for the value of one label, where '' means a missing label. @throws SelectorProblem */
 export function compileMatcher({ name, type, value }: Matcher): (text: string) => boolean {
   if (type === '=') return (text) => text === value;
   if (type === '!=') return (text) => text !== value;
@@ -16,7 +16,7 @@ export function compileMatcher({ name, type, value }: Matcher): (text: string) =
   return type === '=~' ? fits : (text) => !fits(text);
 }
 
-/** Returns a test that labels pass when all matchers fit. @throws SelectorProblem */
+/** Returns a predicate that is true if labels satisfy all matchers. @throws SelectorProblem */
 export function compileMatchers(matchers: readonly Matcher[]): (labels: Labels) => boolean {
   const tests = matchers.map((matcher) => ({ name: matcher.name, fits: compileMatcher(matcher) }));
   return (labels) => {
@@ -40,7 +40,8 @@ function compilePattern(name: string, pattern: string): (text: string) => boolea
 
 function remembering(name: string, pattern: string): (text: string) => boolean {
   const regexp = guarded(name, pattern, () => {
-    // The pattern is compiled alone first: inside of our parentheses, a stray one of its own would go unnoticed.
+    // The pattern is first compiled on its own. Inside the anchoring parentheses, an unbalanced parenthesis would go
+    // unnoticed.
     compileRegexp(pattern);
     return compileRegexp(`^(?s:${pattern})$`);
   });

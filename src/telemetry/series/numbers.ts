@@ -1,13 +1,14 @@
 /**
- * Columns of numbers in few bytes, without loss. Most metrics are whole numbers or have a few decimals: they are kept as
- * differences of integers. All others are kept as the bytes that changed from one to the next (the XOR of the Gorilla paper).
- * Whole bytes instead of bits cost little space and are read several times faster.
- * Columns that change all the time have codes of one width instead (codes.ts): a reader that need not look how long each is does not wait.
+ * Lossless compression for columns of numbers. Most metrics are integers or have a few decimals, and are stored as
+ * integer differences. All others are stored as the bytes that changed from one value to the next (the XOR of the
+ * Gorilla paper). Using whole bytes instead of bits costs little space and is several times faster to read.
+ * Columns that change constantly use fixed-width codes instead (codes.ts), which are faster because the reader need not
+ * determine each length.
  *
  *   column = form, then numbers
- *   form 0…9: value × 10^form is an integer. Zigzag varints of the differences; 0 is followed by how often it is repeated.
- *   form 15: a byte for each value with the zero bytes at the end (high half) and the bytes that follow (low half); 0 as above.
- *   form 16…25: value × 10^(form - 16) is an integer, with codes of one width; form 26: the values themselves
+ *   form 0…9: value × 10^form is an integer. Zigzag varints of the differences; 0 is followed by its repeat count.
+ *   form 15: one byte per value, with the count of trailing zero bytes (high half) and of the bytes that follow (low half); 0 as above.
+ *   form 16…25: value × 10^(form - 16) is an integer, with fixed-width codes; form 26: the raw values
  */
 import type { Bytes } from './bytes.ts';
 import { Differences, FORM_CODES, POWERS, readCodes, readLong, readWhole, writeWhole } from './codes.ts';
@@ -15,11 +16,11 @@ import { Differences, FORM_CODES, POWERS, readCodes, readLong, readWhole, writeW
 const DECIMALS_MAX = 9;
 const FORM_XOR = 15;
 const FORM_WHOLE = 26;
-/** The shortest run that is worth a call. */
+/** The shortest run of equal values for which calling `fill` pays off. */
 const FILLED_MIN = 32;
 /** Up to this many numbers, as in a journal column, finding the best encoding costs more than it saves. */
 const BRIEF_MAX = 4;
-/** The largest integer whose differences, doubled for their sign, are exact. */
+/** The largest integer whose differences are still exact after being doubled for the zigzag sign. */
 const INTEGER_MAX = 2 ** 51;
 
 const double = new Float64Array(1);
@@ -65,14 +66,18 @@ function writeZeros(bytes: Bytes, count: number): void {
   bytes.varint(count - 1);
 }
 
-/** The most decimals that any of the values has; undefined when one has more than DECIMALS_MAX or is not finite. */
+/**
+ * Returns the largest number of decimals among the values, or undefined if one has more than DECIMALS_MAX or is not
+ * finite.
+ */
 function decimalsOf(values: Float64Array, from: number, to: number): number | undefined {
   let decimals = 0;
   let scale = 1;
   let largest = 0;
   for (let at = from; at < to; at++) {
     const value = values[at] ?? 0;
-    // The quotient of two exact numbers is the double next to the decimal fraction: the one that was written.
+    // The quotient of two exact numbers is the nearest double to the decimal fraction, which is the value that was
+    // written.
     while (Math.round(value * scale) / scale !== value) {
       if (++decimals > DECIMALS_MAX) return undefined;
       scale = 10 ** decimals;
@@ -88,7 +93,8 @@ function writeChangedBytes(bytes: Bytes, values: Float64Array, from: number, to:
     return writeWhole(bytes, values, from, to);
   }
   bytes.octet(FORM_XOR);
-  // The journal calls this for each series and is written too seldom to be compiled well: patterns such as `[a, b] = c` are slow then.
+  // The journal calls this for each series, but too rarely for V8 to optimize it, so patterns such as `[a, b] = c`
+  // would be slow.
   let low = 0;
   let high = 0;
   let zeros = 0;
@@ -122,7 +128,10 @@ function changesMostly(values: Float64Array, from: number, to: number): boolean 
   return changes * 4 >= (to - from) * 3;
 }
 
-/** Tells from the form of a column whether its numbers are integers or decimals, so that all are finite and none is a stale marker. */
+/**
+ * Whether a column's form byte means integers or decimals, so that all values are finite and none is a staleness
+ * marker.
+ */
 export function isDecimal(form: number): boolean {
   return form <= DECIMALS_MAX || (form >= FORM_CODES && form <= FORM_CODES + DECIMALS_MAX);
 }
@@ -148,14 +157,15 @@ export function readNumbers(data: Uint8Array, at: number, count: number, target:
         position = run.end;
         count = run.value;
       }
-      // A damaged count must not run on forever.
+      // The run is capped, so that a damaged count cannot loop forever.
       const stop = Math.min(end, next + count + 1);
       if (stop - next > FILLED_MIN) target.fill(value, next, stop);
       else for (let at = next; at < stop; at++) target[at] = value;
       next = stop;
       continue;
     }
-    // Nearly all differences have one byte or two: these stay in integers of 32 bits, which is several times faster.
+    // Nearly all differences take one or two bytes. These are decoded with 32-bit integers, which is several times
+    // faster.
     if (first < 128) integer += (first >>> 1) ^ -(first & 1);
     else {
       const second = data[position] ?? 0;

@@ -1,7 +1,7 @@
 /**
- * Samples of the last minutes, in memory until their block is written.
- * The series of one scrape share their times: a `TimeColumn` belongs to all series that have had every sample so far. A series that
- * misses one continues with a copy.
+ * The samples of the last few minutes, held in memory until their block is written.
+ * The series of one scrape share their timestamps: a `TimeColumn` belongs to all series that have had every sample so
+ * far. A series that misses a sample continues with a copy.
  */
 
 import { STALE } from './series.ts';
@@ -29,11 +29,11 @@ export class TimeColumn {
 export class OpenSamples {
   column: TimeColumn;
   values = new Float64Array(FIRST_ROOM);
-  /** The number of values; never more than the column has times. */
+  /** The number of values, which never exceeds the number of timestamps in the column. */
   count = 0;
   /** The number of values that are in the journal. */
   written = 0;
-  /** True while each value is finite, no marker, and not below the one before. */
+  /** True while every value is finite, is not a staleness marker, and is not lower than the previous one. */
   rises = true;
 
   constructor(column: TimeColumn) {
@@ -44,7 +44,7 @@ export class OpenSamples {
     return this.count === 0 ? -Infinity : (this.column.times[this.count - 1] ?? 0);
   }
 
-  /** Whether there is this very sample. */
+  /** Whether a sample with exactly this time and value exists. */
   has(timeMs: number, value: number): boolean {
     const at = this.column.times.subarray(0, this.count).lastIndexOf(timeMs);
     return at >= 0 && Object.is(this.values[at], value);
@@ -57,7 +57,7 @@ export class OpenSamples {
   }
 }
 
-/** Whether a value can stand behind another one in a counter that did not begin again. */
+/** Whether a value can follow another in a counter without a reset. */
 function follows(value: number, before = -Infinity): boolean {
   return value >= before && Number.isFinite(value) && value !== STALE;
 }
@@ -68,10 +68,10 @@ function enlarged(numbers: Float64Array): Float64Array<ArrayBuffer> {
   return larger;
 }
 
-/** Adds the samples of one moment. */
+/** Appends the samples of one timestamp. */
 export class Scrape {
   readonly #timeMs: number;
-  /** The times of series that begin now. */
+  /** The time column for series that start with this scrape. */
   #fresh: TimeColumn | undefined;
   /** The last copy of a column, which other series that missed the same samples share. */
   #copied: { from: TimeColumn; length: number; column: TimeColumn } | undefined;
@@ -92,7 +92,7 @@ export class Scrape {
     return column;
   }
 
-  /** Returns false when the sample is not newer than the last one. */
+  /** Appends a value. Returns false if the sample is not newer than the series' last one. */
   add(samples: OpenSamples, value: number): boolean {
     const { column, count } = samples;
     if (this.#timeMs <= samples.lastMs) return false;
@@ -113,11 +113,11 @@ export class Scrape {
   }
 }
 
-/** Removes the first samples of many series, or those from some time on, and keeps the times shared. */
+/** Trims samples from the start or end of many series, while keeping their time columns shared. */
 export class Cut {
   readonly #columns = new Map<TimeColumn, Map<number, TimeColumn>>();
 
-  /** Keeps samples from index `from` to before `to`. */
+  /** Keeps the samples from index `from` up to but excluding `to`. */
   keep(samples: OpenSamples, from: number, to: number): void {
     const known = this.#columns.get(samples.column) ?? new Map<number, TimeColumn>();
     this.#columns.set(samples.column, known);

@@ -1,12 +1,13 @@
 /**
- * The outline of a block: the samples at the edges of its slots of 5 minutes, and what counters lost between them. `rate`, `increase` and
- * the newest value of steps that are multiples of a slot need no others, and a day has ten times fewer of them.
- * Stale markers and the samples beside them are kept, too, so that an outline is read like a block.
+ * The outline of a block: the samples at the edges of its 5-minute slots, and the amounts that counters lost to resets
+ * between them. For steps that are multiples of a slot, `rate`, `increase` and the newest value need no other samples,
+ * and a day has only a tenth as many. Staleness markers and their neighboring samples are kept too, so that an outline
+ * is read like a block.
  *
  *   outline = version, columns, series
  *   column  = count, first time, length in bytes, then with their lengths: times, counts, gaps (numbers.ts)
- *   series  = count; for each: id (difference to the one before), column, length in bytes × 2 + 1 if the values only rise, else also the
- *             length of the losses; then all their values and losses
+ *   series  = count; for each: id (difference to the previous one), column, length in bytes × 2 + 1 if the values only rise,
+ *             otherwise also the length of the losses; then all their values and losses
  */
 import { bounded, findPlaces, onlyRises, type Column, type ColumnPool, type Part, type Places } from './block.ts';
 import { Bytes, Cursor, DamagedBlock } from './bytes.ts';
@@ -19,11 +20,11 @@ const ENTRIES_MAX = 2 ** 20;
 
 export interface OutlineColumn extends Column {
   readonly counts: Float64Array;
-  /** The time since the sample that was left out last; 0 when none was left out since the entry before. */
+  /** For each entry, the time since the last omitted sample, or 0 if none was omitted since the previous entry. */
   readonly gapsMs: Float64Array;
 }
 
-/** Takes the parts of a block, in the order of their ids. */
+/** Encodes the outline of a block. `parts` must be sorted by id. */
 export function encodeOutline(parts: readonly Part[]): Uint8Array {
   const columns: OutlineColumn[] = [];
   const directory = new Bytes();
@@ -58,7 +59,7 @@ export function encodeOutline(parts: readonly Part[]): Uint8Array {
     writeNumbers(numbers, lossesOf(part, kept), 0, kept.length);
     directory.varint(numbers.length);
     all.append(numbers);
-    // The next series has no markers at these places.
+    // The next series cannot reuse this selection, because it may not have markers at the same positions.
     if (markers) last = undefined;
   }
   const outline = new Bytes();
@@ -78,7 +79,7 @@ function hasMarker({ values, from, to }: Part): boolean {
 
 function keptOf({ times, values, from, to }: Part): Int32Array {
   const kept: number[] = [];
-  // A sample at the very end of a slot belongs to it: windows of queries include their right edge.
+  // A sample exactly at the end of a slot belongs to it, because query windows include their right edge.
   const slotAt = (at: number): number => Math.ceil((times[at] ?? 0) / SLOT_MS);
   const isMarker = (at: number): boolean => at >= from && at < to && values[at] === STALE;
   for (let at = from; at < to; at++) {
@@ -97,7 +98,7 @@ function columnOf(times: Float64Array, from: number, kept: Int32Array): OutlineC
   };
 }
 
-/** For each entry, the sum of the values after which the counter began again since the entry before. */
+/** Returns, for each entry, the sum of the values that the counter lost to resets since the previous entry. */
 function lossesOf({ values, from }: Part, kept: Int32Array): Float64Array {
   const losses = new Float64Array(kept.length);
   let before = -Infinity;
@@ -143,7 +144,7 @@ function readColumn(cursor: Cursor): OutlineColumn {
   return { times, counts, gapsMs };
 }
 
-/** Finds the series with these ids, which are in rising order. @throws DamagedBlock */
+/** Finds the series with these ids, which must be in ascending order. @throws DamagedBlock */
 export function findInOutline(
   data: Uint8Array,
   ids: readonly number[],
@@ -155,7 +156,10 @@ export function findInOutline(
   return findPlaces(cursor, { ids, columns, hasLosses: true });
 }
 
-/** Whether the outline has the first and the last sample of every window: none of those between two entries is beside an edge. */
+/**
+ * Whether the outline has the first and the last sample of every query window, meaning that no omitted sample is next
+ * to a window edge.
+ */
 export function hasEdges({ times, counts, gapsMs }: OutlineColumn, edges: Edges): boolean {
   const { firstMs, stepMs, steps, rangeMs } = edges;
   for (const [offsetMs, isLeft] of [

@@ -1,4 +1,6 @@
-/** Thins old blocks and later deletes them, a little at each check so that nothing else waits long. */
+/**
+ * Downsamples old blocks and later deletes them, a little at each check, so that other work is not blocked for long.
+ */
 import type { Log } from '#src/base/ports/log.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 import { type Part, readBlock, type Stored, valuesOf } from './block.ts';
@@ -17,17 +19,20 @@ export interface UpkeepLimits {
 /** The age up to which all samples are kept. */
 const FULL_MS = 2 * 3_600_000;
 /**
- * The interval of which only the last sample is kept once samples are older. Two intervals fit into the shortest window that dashboards
- * use, so that `rate(x[1m])` of yesterday has an answer.
+ * The downsampling interval: older data keeps only the last sample of each. Two intervals fit into the shortest window
+ * that dashboards use, so that `rate(x[1m])` still has a result for yesterday.
  */
 const THINNED_MS = 30_000;
-/** The number of samples for each series that one check thins; it thins at least one metric. Fewer come between two checks. */
+/**
+ * The number of samples per series that one check downsamples, which is more than arrive between two checks. A check
+ * always processes at least one metric.
+ */
 const THINNED_A_SERIES = 3;
 /** The number of windows that one check deletes. */
 const DELETED_A_CHECK = 2;
-/** The share of all series that one check removes to make room. */
+/** The fraction of all series that one check removes to free capacity. */
 const FORGOTTEN_SHARE = 0.1;
-/** The number of free pages that one check gives back to the disk. */
+/** The number of free pages that one check returns to the file system. */
 const PAGES_A_CHECK = 512;
 
 export class Upkeep {
@@ -97,11 +102,11 @@ export class Upkeep {
     );
   }
 
-  /** Removes the series that ended longest ago when there are too many: where Pods come and go quickly, new series matter more. */
+  /** Removes the series that ended longest ago if there are too many. With high Pod churn, new series matter more. */
   #makeRoom(database: Database): void {
     const { seriesMax, log } = this.#limits;
     if (this.#catalog.size < seriesMax) return;
-    // The series with the highest id stays: the id must not be given again while blocks have it.
+    // The series with the highest id is kept, because that id must not be reused while blocks contain it.
     const { lastId } = this.#catalog;
     const ended = [...this.#catalog.all()].filter(({ id, open }) => open === undefined && id !== lastId);
     const oldest = ended.toSorted((a, b) => a.untilMs - b.untilMs).slice(0, Math.ceil(seriesMax * FORGOTTEN_SHARE));
@@ -120,7 +125,7 @@ export class Upkeep {
   }
 }
 
-/** The samples of one metric, from several windows, as parts of one block. */
+/** Downsamples one metric's samples from several windows into the parts of one block. */
 export function thinned(blocks: readonly Stored[], name: string): Part[] {
   const bySeries = new Map<number, Stored[]>();
   for (const stored of blocks) {

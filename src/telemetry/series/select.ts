@@ -14,7 +14,10 @@ interface Wanted {
   edges?: Edges | undefined;
 }
 
-/** Pauses between metrics: each is read at once, so that its blocks fit to its samples in memory. */
+/**
+ * Selects the matching series, yielding between metrics. Each metric is read in one go, so that its blocks are
+ * consistent with its samples in memory.
+ */
 export function* selectSeries(
   catalog: Catalog,
   history: History,
@@ -38,7 +41,10 @@ export function* selectSeries(
   return found;
 }
 
-/** Series of one scrape have the same times in all blocks, and get one array for them. */
+/**
+ * Returns a function that joins a series' timestamps across blocks. Series of one scrape have the same timestamps in
+ * all blocks, and share one array.
+ */
 function joining(
   fromMs: number,
   toMs: number,

@@ -1,34 +1,39 @@
 /**
- * The interfaces of time series, which the store, the collectors and the queries share.
- * A stale marker ("this series ended here") is the ordinary number `STALE`, for JavaScript may lose the bits of the NaN that Prometheus
- * uses. Code that reads or writes Prometheus' own formats translates it (`STALE_NAN_BITS`).
+ * The time series interfaces that the store, the collectors and the queries share.
+ * A staleness marker ("this series ended here") is the ordinary number `STALE`, because JavaScript may lose the bits of
+ * the NaN that Prometheus uses. Code that reads or writes Prometheus' own formats translates it (`STALE_NAN_BITS`).
  * Owns: the interfaces, and no data.
  * Read next: store.ts (the store behind them), ../promql/promql.ts (PromQL, which reads a `Source`).
  */
 import type { ClockReading } from '#src/base/stored-time.ts';
 
-/** All labels of a series, its name as `__name__`. A label that is empty equals one that is missing, and is not stored. */
+/**
+ * All labels of a series, with the metric name as `__name__`. An empty label equals a missing one, and is not stored.
+ */
 export type Labels = Readonly<Record<string, string>>;
 
-/** The bits of the denormal number spell "Stale"; no metric has it as its value. */
+/** The staleness marker: a denormal number whose bits spell "Stale", and which no metric has as its value. */
 export const STALE = 0x5374616c65 * Number.MIN_VALUE;
 /** The NaN that stands for a stale marker in Prometheus' exposition, remote write and blocks. */
 export const STALE_NAN_BITS = 0x7ff0000000000002n;
 
 export interface Series {
   readonly labels: Labels;
-  /** Equal for series that differ only by the metric's name, and hardly ever for others. */
+  /**
+   * A hash of the labels without the metric name. It is equal for series that differ only by name, and almost never for
+   * others.
+   */
   readonly unnamed?: number;
   /** The times in milliseconds since 1970, ascending. Series of one scrape may share the array: do not write to it. */
   readonly times: Float64Array;
   /**
-   * One value for each time. A stored series decodes them at each access: read the property once, and by its name (`{ ...series }` has
-   * none).
+   * One value for each timestamp. A stored series decodes them on every access, so read the property only once. It is a
+   * getter, which `{ ...series }` does not copy.
    */
   readonly values: Float64Array;
   /**
-   * The same values, in memory that the next series with the same `room` reuses; for a reader of one series at a time. If
-   * this function is absent, there is nothing to decode.
+   * Returns the values in the buffer `room`, which the next series overwrites, for a caller that reads one series at a
+   * time. If this function is absent, there is nothing to decode.
    */
   valuesIn?(room: Room): Float64Array;
   /**
@@ -37,59 +42,63 @@ export interface Series {
    */
   readonly rises?: boolean;
   /**
-   * Present when samples were left out that are at no edge of the reader's windows: for each that is there, their number since the one before,
-   * itself included. Series with the same `times` share the array.
+   * Present if samples that are not at an edge of the query's windows were omitted. For each remaining sample, the
+   * number of original samples since the previous one, including itself. Series with the same `times` share the array.
    */
   readonly counts?: Float64Array | undefined;
   /**
-   * With `counts`, if values fall: for each sample, the sum of the values after which a counter began again since the one before. `values` are
-   * those of the series.
+   * Present with `counts` if the series has resets. Returns, for each sample, the sum of the values lost to counter
+   * resets since the previous sample. `values` must be those of this series.
    */
   lossesIn?(values: Float64Array, room: Room): Float64Array;
-  /** The series that can be added up with this one, and its place among them. */
+  /** The batch of series that this one can be summed with. `place` is its index in the batch. */
   readonly counters?: Counters;
   readonly place?: number;
 }
 
-/** Series of one metric that can be added up while they are read, sample by sample. */
+/** Series of one metric that can be summed sample by sample while they are decoded. */
 export interface Counters {
-  /** All times of the series at this place, also those outside of the time that was asked for. */
+  /** Returns all timestamps of the series at this index, including those outside the requested range. */
   wholeTimes(place: number): { times: Float64Array; counts?: Float64Array | undefined };
-  /** The values for these times, of which only the first `count` are read; the others are any numbers. */
+  /** Returns the values for those timestamps. Only the first `count` are decoded, and the rest are arbitrary. */
   firstValues(place: number, count: number, room: Room): Float64Array;
   /**
-   * Adds the increases between samples. Returns for each member -1 if it was not added, since it began again or has values of another kind;
-   * else the place of the sample before which a window may begin so low that zero lies within `ratio` times its increase.
+   * Adds the increases between samples to the sums. For each member, returns -1 if it was not added because it has a
+   * reset or non-decimal values. Otherwise returns the sample index before which a window may start so low that zero is
+   * within `ratio` times its increase.
    */
   addIncreases(asked: CountersAsked): Int32Array;
 }
 
 export interface CountersAsked {
-  /** The places of series that have the same times. */
+  /** The indices of series that have the same timestamps. */
   members: Int32Array;
-  /** For each member the sums to which it is added, by the places of the samples. */
+  /** For each member, the array of sums that it is added to, indexed by sample. */
   sums: readonly Float64Array[];
   ratio: number;
-  /** The most samples of a window. */
+  /** The maximum number of samples in a window. */
   longest: number;
 }
 
-/** The windows of a reader that needs only the first and the last sample of each: those after `end - rangeMs` up to `end`. */
+/**
+ * The windows of a query that needs only the first and the last sample of each. A window covers the time after `end -
+ * rangeMs` up to `end`.
+ */
 export interface Edges {
   /** The end of the first window. */
   readonly firstMs: number;
-  /** The distance of the windows; 0 when all are the same. */
+  /** The interval between windows, or 0 if all windows are the same. */
   readonly stepMs: number;
   readonly steps: number;
   readonly rangeMs: number;
 }
 
-/** Memory for the values of one series at a time. */
+/** A reusable buffer for the values of one series at a time. */
 export class Room {
   #numbers = new Float64Array(0);
   #taken = this.#numbers;
 
-  /** Returns `count` numbers of any value. */
+  /** Returns an array of `count` numbers with arbitrary content. */
   take(count: number): Float64Array {
     if (this.#numbers.length < count) this.#numbers = new Float64Array(Math.ceil(count * 1.25));
     // Most series have as many samples as the one before.
@@ -107,29 +116,33 @@ export interface Matcher {
 
 export interface Selection {
   series: Series[];
-  /** Nodes that did not answer. */
+  /** The nodes that did not respond. */
   missing: string[];
 }
 
 /** The series that a query reads: those of this node's store, or of the stores of all nodes merged. */
 export interface Source {
   /**
-   * Samples with `fromMs` ≤ time ≤ `toMs`. With `edges`, samples that the reader does not need may be left out (see `counts`).
+   * Selects the samples with `fromMs` ≤ time ≤ `toMs`. With `edges`, samples that the caller does not need may be
+   * omitted (see `counts`).
    * @throws SelectorProblem for an invalid regular expression
    */
   select(matchers: readonly Matcher[], fromMs: number, toMs: number, edges?: Edges): Promise<Selection>;
 }
 
 export interface Sample {
-  /** The store remembers the object: a collector that passes the same one at each scrape saves most of the work. */
+  /**
+   * The labels of the series. The store caches by object identity, so a collector that passes the same object on each
+   * scrape saves most of the work.
+   */
   labels: Labels;
   value: number;
 }
 
-/** Why a received sample is not kept. */
+/** The reason why a received sample is rejected. */
 export type Refused = 'older than the last one of its series' | 'one series too many' | 'the disk has no room';
 
-/** The time by which samples that others send may be ahead of this clock, as with Prometheus. */
+/** How far ahead of the local clock the timestamps of pushed samples may be, as in Prometheus. */
 export const SENT_AHEAD_MS_MAX = 600_000;
 
 export interface StoreStats {
@@ -137,11 +150,11 @@ export interface StoreStats {
   samples: number;
   /** The size of the file. */
   bytes: number;
-  /** The time from which on there are samples, to half an hour. */
+  /** The time of the oldest samples, accurate to half an hour. */
   sinceMs: number;
   /** The samples dropped since the start because they were older than the last one of their series, or than the open window. */
   outOfOrder: number;
-  /** The samples refused since the start because their series would have been one too many. */
+  /** The number of samples rejected since the start because the series limit was reached. */
   refused: number;
   /** The reason why nothing is written at present, such as a full disk. */
   problem?: string;
@@ -151,16 +164,16 @@ export interface SeriesStore extends Source {
   /** Adds the samples of one scrape. Samples out of order or too old are dropped and counted. */
   append(timeMs: number, samples: Iterable<Sample>): void;
   /**
-   * Adds samples that were sent by others, which may be as old as the history. Calls `refused` for those that are not kept; one that is there
-   * already, with the same value, is no such one.
+   * Adds pushed samples, which may be as old as the retention period. Calls `refused` for each sample that is not
+   * stored, except for exact duplicates of stored samples.
    */
   appendSent(timeMs: number, samples: Iterable<Sample>, refused: (sample: Sample, why: Refused) => void): void;
   labelNames(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<string[]>;
   labelValues(name: string, matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<string[]>;
   seriesOf(matchers: readonly Matcher[], fromMs: number, toMs: number): Promise<Labels[]>;
   stats(): StoreStats;
-  /** Call it every few seconds: it writes what is new, thins, and deletes by age and size. */
+  /** Runs maintenance: writes new samples, downsamples, and deletes by age and size. Call it every few seconds. */
   check(now: ClockReading): void;
-  /** Writes what is new, and closes the file. */
+  /** Writes pending samples, and closes the file. */
   close(): void;
 }

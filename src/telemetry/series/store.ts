@@ -1,10 +1,10 @@
 /**
- * The series of one node in one file.
+ * Stores the series of one node in one file.
  *
- *   append ─▶ open samples in memory ─▶ journal, every minute ─▶ blocks, every half hour ─▶ thinned, after two hours ─▶ deleted
+ *   append ─▶ open samples in memory ─▶ journal, every minute ─▶ blocks, every half hour ─▶ downsampled, after two hours ─▶ deleted
  *
- * A crash loses what came after the last entry of the journal. A file that is damaged is put aside, and a new one begun. While the
- * disk is full, the store answers and keeps the newest samples in memory.
+ * A crash loses the samples since the last journal entry. A damaged file is moved aside, and a new one is started.
+ * While the disk is full, the store still serves queries and keeps the newest samples in memory.
  * Read next: open-samples.ts, block.ts, database.ts, retention.ts.
  */
 import type { Log } from '#src/base/ports/log.ts';
@@ -31,21 +31,24 @@ export interface StoreOptions {
   /** The path of the database file. Its folder must exist. */
   path: string;
   log: Log;
-  /** The time that samples are kept. */
+  /** How long samples are retained. */
   ageMsMax?: number;
-  /** The size of the file in bytes; the oldest samples are deleted first. */
+  /** The maximum size of the file in bytes. The oldest samples are deleted first. */
   bytesMax?: number;
-  /** The most series that are known at one time, including those that ended in the last day. */
+  /** The maximum number of series at one time, including those that ended in the last day. */
   seriesMax?: number;
 }
 
 const HOUR_MS = 3_600_000;
-/** The most samples of closed windows that wait for the next check. */
+/** The maximum number of late samples, for closed windows, that are buffered until the next check. */
 const LATE_MAX = 50_000;
 export const STORE_DEFAULTS = { ageMsMax: 24 * HOUR_MS, bytesMax: 512 << 20, seriesMax: 100_000 };
 /** Extra capacity beyond `seriesMax` for essential series, so that Pod churn cannot blind the alerts. */
 const RESERVE_SHARE = 0.1;
-/** The health of targets, machines, Kontiki, Nodes and workloads, and the reasons why containers fail. */
+/**
+ * Matches the essential metrics: the health of targets, hosts, Kontiki, Nodes and workloads, and the reasons why
+ * containers fail.
+ */
 const ESSENTIAL =
   /^(up$|ALERTS|kontiki_|node_|kube_(node|deployment|statefulset|daemonset|persistentvolume)|kube_pod_container_status_waiting_reason$)/;
 
@@ -73,7 +76,8 @@ class Store implements SeriesStore {
 
   append(timeMs: number, samples: Iterable<Sample>): void {
     if (timeMs >= this.#history.openFromMs) this.#add(timeMs, samples);
-    // A page with samples of its own times would be written into old blocks again and again.
+    // Old scraped samples are dropped. Otherwise a target with its own timestamps would make old blocks be rewritten
+    // again and again.
     else for (const _ of samples) this.#outOfOrder++;
   }
 
@@ -123,7 +127,8 @@ class Store implements SeriesStore {
         metric: labels['__name__'],
       });
     this.#saidRefused = true;
-    // Thousands of samples are refused at one time, and each report is a message to the node.
+    // Reports are throttled, because thousands of samples are rejected at once and each report is a message to the
+    // node.
     if (Math.abs(timeMs - this.#refusedMs) > REPORT_MS) {
       this.#refusedMs = timeMs;
       log.problems.failed(

@@ -4,11 +4,11 @@ import type { KnownSeries } from './catalog.ts';
 import { readNumbers } from './numbers.ts';
 import { type Counters, type Labels, Room, type Series, STALE } from './series.ts';
 
-/** The times of a series in all of its blocks and in memory. */
+/** The timestamps of a series across all of its blocks and memory. */
 export interface Joined {
   readonly times: Float64Array;
   readonly counts: Float64Array | undefined;
-  /** Before any samples outside the queried time were left out. */
+  /** The timestamps and counts before they were trimmed to the queried range. */
   readonly whole: { readonly times: Float64Array; readonly counts: Float64Array | undefined };
   /** The number of samples in the first block that are too old. */
   readonly skipped: number;
@@ -20,13 +20,13 @@ export class StoredSeries implements Series {
   readonly joined: Joined;
   readonly counters: Counters & { readonly blocks: readonly Places[] };
   readonly place: number;
-  /** The values in memory. The first `openCount` stay as they are; more may follow them. */
+  /** The values in memory. The first `openCount` never change, but more may be appended. */
   readonly open: Float64Array | undefined;
   readonly openCount: number;
   readonly openRises: boolean;
   rises = false;
 
-  /** `place` is that of the series in the blocks. */
+  /** `place` is the index of the series' entry in the blocks. */
   constructor(
     { labels, unnamed, open }: KnownSeries,
     joined: Joined,
@@ -62,12 +62,12 @@ export class StoredSeries implements Series {
   }
 
   /**
-   * Decodes all values, including those outside of the time that is asked for, and finds out whether they only rise. Blocks that begin at `end` or
-   * behind it are left out.
+   * Decodes all values, including those outside the requested range, and determines whether they only rise. Blocks that
+   * start at or after `end` are skipped.
    */
   decode(room: Room, end = Infinity): Float64Array {
     const all = room.take(this.joined.whole.times.length);
-    // Each block knows this of its own values; only the joints of blocks and the samples in memory are checked.
+    // Each block records whether its own values rise, so only block boundaries and the samples in memory are checked.
     let rises = true;
     let at = 0;
     const entry = this.place * ENTRY;
@@ -100,7 +100,7 @@ export class StoredSeries implements Series {
       const end = at + (columns[entries[entry + COLUMN] ?? 0]?.times.length ?? 0);
       if (!hasLosses) addLosses(values, losses, { at, end, skipped });
       else {
-        // An outline has its own losses, but for those before its first sample.
+        // An outline stores its own losses, except for those before its first sample.
         if (entries[entry + RISES] === 0) readNumbers(data, entries[entry + LOSSES_AT] ?? 0, end - at, losses, at);
         let first = at;
         while (first < end && values[first - skipped] === STALE) first++;
@@ -113,7 +113,10 @@ export class StoredSeries implements Series {
   }
 }
 
-/** Adds what a counter lost before each sample from `at` to before `end`. The values begin with the sample of the index `skipped`. */
+/**
+ * Adds the counter reset loss before each sample from `at` up to but excluding `end`. `values` starts at the sample
+ * with index `skipped`.
+ */
 function addLosses(
   values: Float64Array,
   losses: Float64Array,

@@ -1,4 +1,4 @@
-/** Long work in slices: an agent keeps its history in the process that runs its Pods. */
+/** Splits long work into time slices, because an agent keeps its metrics history in the process that runs its Pods. */
 import { inSlices, SLICE_MS, Slices } from '#src/base/slices.ts';
 
 const CLOCK = {
@@ -9,5 +9,5 @@ const CLOCK = {
 /** Slices in real time. */
 export const realTimeSlices = (lengthMs = SLICE_MS): Slices => new Slices(CLOCK, Infinity, { lengthMs });
 
-/** Does all steps of some work, and lets other work run in between. */
+/** Runs all steps of an iterator, yielding to the event loop in between. */
 export const inTurns = <T>(work: Iterator<unknown, T>): Promise<T> => inSlices(work, realTimeSlices());

@@ -1,4 +1,4 @@
-/** Divides time into windows and spans: a block holds a window; thinning joins the windows of a span. */
+/** Divides time into windows and spans. A block holds one window, and downsampling merges the windows of a span. */
 
 export const WINDOW_MS = 1_800_000;
 export const SPAN_WINDOWS = 4;
@@ -7,7 +7,7 @@ export function windowOf(ms: number): number {
   return Math.floor(ms / WINDOW_MS);
 }
 
-/** The first window of the span. */
+/** Returns the first window of the span that contains a window. */
 export function spanOf(window: number): number {
   return Math.floor(window / SPAN_WINDOWS) * SPAN_WINDOWS;
 }

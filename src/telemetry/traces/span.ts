@@ -1,14 +1,14 @@
-/** One step of a request, as OpenTelemetry reports it. */
+/** A span: one step of a traced request, as OpenTelemetry reports it. */
 
 export interface Span {
   /** The id of the trace: 32 hexadecimal digits. The ids of spans have 16. */
   traceId: string;
   spanId: string;
-  /** The id of the span above this one; '' at the root. */
+  /** The id of the parent span, or '' for the root span. */
   parentId: string;
   name: string;
   service: string;
-  /** The times of the step, in microseconds since 1970. */
+  /** The start and end of the span, in microseconds since 1970. */
   beganUs: number;
   endedUs: number;
   isError: boolean;
@@ -18,7 +18,7 @@ export interface Span {
   attributes: Record<string, unknown>;
 }
 
-/** A span as a search finds it, with its Pod. */
+/** A span in a search result, with its Pod. */
 export interface FoundSpan extends Span {
   namespace: string;
   pod: string;
@@ -26,6 +26,6 @@ export interface FoundSpan extends Span {
 
 export interface TraceQuestion {
   traceId: string;
-  /** The namespaces to search; without it, all. */
+  /** The namespaces to search. If absent, all are searched. */
   namespaces?: string[] | undefined;
 }

@@ -1,4 +1,4 @@
-/** Keeps the spans of one day in a database of their own. */
+/** Stores the last day's spans in a separate database. */
 import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { fairShare } from '#src/telemetry/fair-share.ts';
@@ -7,14 +7,19 @@ import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
 
 const KEPT_MS = 24 * 3_600_000;
 const FOUND_MAX = 10_000;
-/** The part of its limit that a full database is reduced to. The largest namespaces lose their oldest spans. */
+/**
+ * The fraction of its size limit that a full database is reduced to. The largest namespaces lose their oldest spans.
+ */
 const PART_KEPT = 0.9;
-/** The version of the table. Raise it with every change; a file of an earlier release has the spans of one day only, and is removed. */
+/**
+ * The schema version. Increment it with every change. A file of an earlier release is removed, because it holds only
+ * one day of spans.
+ */
 const FORMAT = 1;
 
 interface SpanStore {
   add(spans: readonly Span[], of: { namespace: string; pod: string }): void;
-  /** Finds the spans of a trace, in the order of their beginning. */
+  /** Finds the spans of a trace, sorted by start time. */
   find(question: TraceQuestion): FoundSpan[];
   tidy(): void;
   close(): void;
@@ -32,7 +37,7 @@ export function openSpans(path: string, { bytesMax, now }: { bytesMax: number; n
         for (const span of spans) add.run(span.traceId, span.spanId, namespace, pod, now().nowMs, JSON.stringify(span));
         database.exec('COMMIT');
       } catch (error) {
-        // A full disk ends the transaction by itself.
+        // On a full disk, SQLite has already rolled the transaction back.
         if (database.isTransaction) database.exec('ROLLBACK');
         throw error;
       }

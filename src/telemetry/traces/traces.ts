@@ -1,6 +1,7 @@
 /**
- * Traces of the node's Pods, kept for a day, so that a search of logs by the id of a trace shows its spans, too. Nothing is received
- * unless users have set `receive.otlp` (docs/metrics.md). Exporters send the entries of logs and metrics to the same ports; those are passed on.
+ * Stores the traces of the node's Pods for a day, so that a log search by trace id also shows the spans. Nothing is
+ * received unless users have set `receive.otlp` (docs/metrics.md). Exporters send logs and metrics to the same ports,
+ * and these are passed on to their subsystems.
  * Read next: ../otlp/server.ts (the port), spans.ts (the protocol), store.ts.
  */
 import { join } from 'node:path';
@@ -61,7 +62,7 @@ export function createTraces(options: PartOptions): Part {
     clock,
     log,
     what: 'requests of OpenTelemetry over gRPC',
-    // Few nodes receive anything, and HTTP/2 takes memory.
+    // The gRPC server is loaded lazily, because few nodes receive anything and HTTP/2 takes memory.
     listen: async ({ port }) => {
       const { createGrpcServer } = await import('#src/telemetry/otlp/grpc.ts');
       return await createGrpcServer({ port, podAt, signals });

@@ -1,7 +1,7 @@
 /**
- * Reads the logs of this node's containers into the history.
- * Owns: a follower for each run of a container, until its log has gone.
- * Read next: follower.ts (which logs there are, a file).
+ * Reads the logs of this node's containers into the log history.
+ * Owns: one follower for each container run, until its log is deleted.
+ * Read next: folder.ts (which logs exist), follower.ts (reading one file).
  */
 import { statSync } from 'node:fs';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -30,18 +30,21 @@ const ROTATED_AWAY: ExpiringProblemKind = {
   expiresMs: 600_000,
 };
 
-/** The time after which the engine is asked for a log that has no file. */
+/** How long a log may have no file before it is read through the container engine instead. */
 const ABSENT_MS = 3000;
-/** The time of one slice of reading, after which other work gets its turn. */
+/** How long to read before yielding to other work. */
 const SLICE_MS = 15;
 
-/** The time after which a look ends although there is more to read, so that the history is kept in its limits. */
+/**
+ * The maximum duration of one poll, even if there is more to read, so that the history's limits can be enforced in
+ * between.
+ */
 const LOOK_MS_MAX = 5000;
 
 export interface Containers {
   /** Reads new lines, and returns whether there are more. Faults: errors of SQLite. */
   look(): Promise<boolean>;
-  /** The containers of which output was rotated away before it was read, and how often. */
+  /** Returns the containers whose output was rotated away before it was read, with the number of such gaps. */
   gaps(): readonly Gap[];
   close(): void;
 }
@@ -52,14 +55,14 @@ export interface Gap {
 }
 
 export interface ContainersOptions {
-  /** The folder that has the folder `containers`. */
+  /** The directory that contains the `containers` directory. */
   directory: string;
   history: History;
-  /** Asks the node for facts about Pods. The answer leaves out Pods that the node does not know. */
+  /** Requests information about Pods from the node. Pods that the node does not have are omitted from the response. */
   factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
-  /** Asks the engine for the output of a container whose file cannot be read. */
+  /** Requests a container's output from the container engine, for a log file that cannot be read. */
   outputOf: (id: string, since: string | undefined) => Promise<AskedOutput>;
-  /** The expressions for lines that are left out of the logs of all Pods. */
+  /** Returns the regular expressions for lines that are excluded from the logs of all Pods. */
   leaveOut: () => string;
   nowMs: () => number;
   log: Log;
@@ -71,7 +74,7 @@ export function createContainers(options: ContainersOptions): Containers {
   const pods = createKnownPods({ ...options, changed: (facts) => options.history.describe(facts) });
   const reader = new Reader(options, pods);
 
-  /** Reads all logs by turns, so that one that never ends does not keep the others waiting. Faults: errors of SQLite. */
+  /** Reads all logs round-robin, so that one busy log does not starve the others. Faults: SQLite errors. */
   async function readAll(): Promise<boolean> {
     const beganMs = performance.now();
     const slices = realTimeSlices(SLICE_MS);
@@ -80,7 +83,7 @@ export function createContainers(options: ContainersOptions): Containers {
       const more: typeof left = [];
       for (const one of left) {
         const reading = reader.read(one[1]);
-        // Most logs have nothing new, and to wait takes longer than to see that.
+        // Most logs have nothing new, and an `await` would cost more than the check itself.
         const state = reading instanceof Promise ? await reading : reading;
         if (state === 'over') all.delete(one[0]);
         else if (state === 'more') more.push(one);
@@ -107,13 +110,13 @@ export function createContainers(options: ContainersOptions): Containers {
 
 /** The line that replaces output that could not be read. */
 const GAP = '… (output may be missing here: the log was rotated faster than it was read)';
-/** The most containers whose gaps are counted. */
+/** The maximum number of containers whose gaps are counted. */
 const GAPS_MAX = 1000;
 
-/** There are more lines; all are read for now; no more will come. */
+/** `more`: more lines are available. `read`: all lines have been read for now. `over`: no more lines will arrive. */
 type State = 'more' | 'read' | 'over';
 
-/** Reads single logs. */
+/** Reads individual container logs into the history. */
 class Reader {
   gaps: Gap[] = [];
   readonly #options: ContainersOptions;
@@ -169,7 +172,7 @@ class Reader {
     }
   }
 
-  /** Returns false when the Pod is not known yet. */
+  /** Opens the log for reading. Returns false if there is no information about its Pod yet. */
   #open(followed: Followed): boolean {
     const { history } = this.#options;
     const { run, path } = followed;
@@ -188,12 +191,12 @@ class Reader {
     return true;
   }
 
-  /** Whether a log has no file. A container that has just begun has none yet. */
+  /** Whether a log still has no file after the grace period. A container that has just started has none yet. */
   #isMissing({ path, foundMs, hasRead }: Followed): boolean {
     return !hasRead && this.#options.nowMs() - foundMs > ABSENT_MS && birthOf(path) === undefined;
   }
 
-  /** Reads through the engine when the file has no name where this process looks, or may not be read by it. */
+  /** Switches to reading through the container engine, because this process cannot see the file or may not read it. */
   #askEngine(followed: Followed): void {
     const { outputOf, nowMs } = this.#options;
     const ask = (since: string | undefined): Promise<AskedOutput> => outputOf(followed.id, since);
@@ -238,7 +241,7 @@ function end({ source, follower }: Followed): 'over' {
   return 'over';
 }
 
-/** The time when a file was made; undefined when this process sees no such file. */
+/** Returns the creation time of a file, or undefined if this process cannot see it. */
 function birthOf(path: string): number | undefined {
   try {
     return statSync(path).birthtimeMs;

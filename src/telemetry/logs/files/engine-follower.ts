@@ -1,6 +1,7 @@
 /**
- * Reads the output of a container whose file this process may not read, as with Docker on a node that is not root: the node asks the engine
- * for it. Output of the last seconds before the container's removal may be missing.
+ * Reads the output of a container whose log file this process may not read, as with Docker on a node that does not run
+ * as root. The node requests the output from the container engine. Output from the last seconds before the container's
+ * removal may be missing.
  */
 import type { AskedOutput } from '#src/telemetry/pod-facts.ts';
 import { type Line, LINE_CHARS_MAX } from '../line.ts';
@@ -11,21 +12,21 @@ import { createTimes } from './raw-lines.ts';
 const ASK_MS = 5000;
 
 interface Position {
-  /** The time of the last line that was read, as the engine writes it. */
+  /** The timestamp of the last line that was read, in the engine's format. */
   since: string;
   /** The number of lines with exactly this time that were read. */
   count: number;
 }
 
 export function createAskedFollower(options: {
-  /** Asks for the lines from a time on, or from the first one when `since` is undefined. */
+  /** Requests the lines from the time `since` on, or all lines if `since` is undefined. */
   ask: (since: string | undefined) => Promise<AskedOutput>;
   known: string | undefined;
   nowMs: () => number;
 }): Follower {
   const { ask, known, nowMs } = options;
   const timeOf = createTimes();
-  // A position in a file is of no use here: then the output is read from its beginning.
+  // A position saved by a file follower is useless here, so in that case the output is read from the beginning.
   const given = known === undefined ? undefined : (JSON.parse(known) as Partial<Position>);
   let at: Position = { since: given?.since ?? '', count: given?.count ?? 0 };
   let nextMs = 0;

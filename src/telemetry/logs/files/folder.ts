@@ -1,17 +1,23 @@
-/** Finds the logs of containers in the folder of this node (drivers/container-logs.ts): each run of a container has a link there. */
+/**
+ * Finds container logs in this node's log directory (drivers/container-logs.ts), which has a symlink for each container
+ * run.
+ */
 import { readdirSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerRun } from '../line.ts';
 import type { Source } from '../store/history.ts';
 import type { Follower } from './follower.ts';
 
-/** A change of the folder within this time after the last one may have the same time stamp. */
+/** Two changes of the directory within this interval may have the same modification time. */
 const STAMP_MS = 50;
-/** The time in which the node is asked how a container ended: the answer is known a little after the next run has begun. */
+/**
+ * How long the node is polled for the reason why a container exited. The reason becomes known shortly after the next
+ * run has started.
+ */
 const NOTE_MS_MAX = 60_000;
 const LINK = /^\.\.\/pods\/([^_/]+)_([^_/]+)_([^_/]+)\/([^/]+)\/(\d+)\.log$/;
 
-/** The log of one run of a container, from the moment when it was found until all is read. */
+/** The log of one container run, tracked from its discovery until it has been read completely. */
 export interface Followed {
   run: ContainerRun;
   path: string;
@@ -19,12 +25,12 @@ export interface Followed {
   id: string;
   source?: Source;
   follower?: Follower;
-  /** The time until which the node is asked why the run before ended. */
+  /** The time until which the node is polled for the reason why the previous run ended. */
   noteUntilMs: number;
   foundMs: number;
-  /** True when the log's name has gone: once all is read, no more lines come. */
+  /** True once the log's symlink has been removed. No more lines arrive after the remaining ones are read. */
   isOver?: boolean;
-  /** The next time when the node is asked whether the container has ended, while there is the beginning of a line. */
+  /** The next time to ask the node whether the container has exited, while a line is incomplete. */
   askEndMs?: number;
   isAsked?: true;
   hasRead?: true;
@@ -32,8 +38,8 @@ export interface Followed {
 }
 
 /**
- * Returns a function that adds new logs to `all`, by the names of their links, and marks those that have gone. It reads the folder only
- * when that has changed. `directory` has the folder `containers`.
+ * Returns a function that adds new logs to `all`, keyed by symlink name, and marks the logs that were removed. It reads
+ * the directory only when it has changed. `directory` contains the `containers` directory.
  */
 export function createFolderWatch(
   all: Map<string, Followed>,
@@ -67,7 +73,7 @@ function followedOf(directory: string, name: string, nowMs: number): Followed | 
   };
 }
 
-/** The target of a link; '' when the link has gone in the meantime. */
+/** Returns the target of a symlink, or '' if the link has been removed meanwhile. */
 function linkOf(path: string): string {
   try {
     return readlinkSync(path);

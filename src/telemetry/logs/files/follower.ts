@@ -1,6 +1,6 @@
 /**
- * Reads the log of one run of a container without loss or doubles, also after rotations and restarts. An engine that rotates continues in a
- * new file and keeps the one before as NAME.1.
+ * Reads the log of one container run without losing or duplicating lines, even across rotations and restarts. When an
+ * engine rotates a log, it continues in a new file and keeps the previous one as NAME.1.
  */
 import { closeSync, fstatSync, lstatSync, openSync, readlinkSync, readSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
@@ -27,25 +27,25 @@ export interface Taken {
   position: string;
   /** True when more can be read at once. */
   hasMore: boolean;
-  /** True when the log has gone and all of it was read. */
+  /** True if the log has been deleted and was read completely. */
   isGone: boolean;
-  /** True when files were rotated away before they were read: output is missing before the first of the lines. */
+  /** True if files were rotated away before they were read, so that output is missing before the first of `lines`. */
   hasLost: boolean;
 }
 
 export interface Follower {
   /** Reads some new lines; the result is undefined when there are none. Faults: those of reading files. */
   read(buffer: Buffer): Taken | undefined | Promise<Taken | undefined>;
-  /** True while there is the beginning of a line. */
+  /** True while the last line that was read is incomplete. */
   readonly isWithinLine?: boolean;
-  /** Returns the lines that were begun. Call it when the container has ended and there was nothing more to read. */
+  /** Returns the incomplete lines. Call it when the container has exited and there is nothing more to read. */
   finish?(): Taken;
   close(): void;
 }
 
 export const newBuffer = (): Buffer => Buffer.allocUnsafe(CHUNK_BYTES);
 
-/** The follower of a file, which answers at once. */
+/** A follower that reads from a file, synchronously. */
 export interface FileFollower extends Follower {
   read(buffer: Buffer): Taken | undefined;
   readonly isWithinLine: boolean;
@@ -92,7 +92,7 @@ export function createFollower(path: string, known: string | undefined): FileFol
     const newest = statSync(path, { throwIfNoEntry: false });
     if (newest === undefined) return lstatSync(path, { throwIfNoEntry: false }) === undefined ? 'gone' : 'waits';
     if (newest.ino === file.inode) {
-      // The file was emptied in place.
+      // The file was truncated in place.
       if (newest.size < offset) offset = 0;
       return 'waits';
     }
@@ -107,14 +107,14 @@ export function createFollower(path: string, known: string | undefined): FileFol
 
   const resultOf = (lines: Line[], isGone: boolean, hasMore: boolean): Taken => {
     const at: Position = { inode: file?.inode ?? 0, offset, tail: tail.toString('base64'), parts: joiner.parts };
-    // The mark belongs before the next line.
+    // A gap is reported together with the next line, because its marker goes before that line.
     const isReported = lines.length > 0 || isGone;
     const taken = { lines, position: JSON.stringify(at), hasMore, isGone, hasLost: hasLost && isReported };
     if (isReported) hasLost = false;
     return taken;
   };
 
-  /** Most containers are silent most of the time, and then cost one check of their file. */
+  /** Whether the file is unchanged. Most containers are idle most of the time, and then cost only one stat call. */
   function isAsBefore(): boolean {
     const newest = statSync(path, { throwIfNoEntry: false });
     return newest !== undefined && newest.ino === file?.inode && newest.size === offset;
@@ -133,7 +133,7 @@ export function createFollower(path: string, known: string | undefined): FileFol
         return then === 'gone' ? resultOf(joiner.rest(), true, false) : undefined;
       }
       const lines: Line[] = [];
-      // No line of an engine is as long as the buffer, so a buffer without an end of line is skipped.
+      // Engines never write a line as long as the buffer, so a buffer without a line feed is skipped.
       const used = end === 0 ? length : end;
       for (let from = 0; from < end;) {
         const to = buffer.indexOf(LINE_FEED, from);
@@ -158,16 +158,22 @@ export function createFollower(path: string, known: string | undefined): FileFol
   };
 }
 
-/** The time between the last write to a file and the making of the next one, when a busy container has one rotated. */
+/**
+ * The maximum time between the last write to a file and the creation of the next, when the log of a busy container is
+ * rotated.
+ */
 const ROTATION_MS = 5;
 
-/** Whether a file directly follows one that no longer has a name. Of a container that made a pause it is not known. */
+/**
+ * Whether a file directly follows one that has been unlinked. This cannot be determined if the container paused its
+ * output.
+ */
 function isSuccessor(path: string, before: number): boolean {
   const { birthtimeMs = Infinity } = statSync(path, { throwIfNoEntry: false }) ?? {};
   return Math.abs(birthtimeMs - fstatSync(before).mtimeMs) <= ROTATION_MS;
 }
 
-/** Whether a file is the one of the position, up to which it was read. */
+/** Whether a file is the one that a saved position refers to. */
 function isAt(one: { path: string; inode: number }, { inode, offset, tail }: Position): boolean {
   if (one.inode !== inode) return false;
   const wanted = Buffer.from(tail, 'base64');

@@ -1,9 +1,14 @@
-/** Remembers what the node knows of the Pods whose logs are read: their labels, how their containers ended, and which lines to leave out. */
+/**
+ * Caches the node's information about the Pods whose logs are read: their labels, how their containers exited, and
+ * which lines to exclude.
+ */
 import type { PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
 import type { Followed } from './folder.ts';
 import { type Sieve, sieveOf } from './leave-out.ts';
 
-/** The interval at which the facts about running Pods are asked again: their labels and annotations may change. */
+/**
+ * The interval at which information about running Pods is refreshed, because their labels and annotations may change.
+ */
 const REFRESH_MS = 60_000;
 /** The number of restarts that are remembered for each Pod; the newest are kept. */
 const RESTARTS_MAX = 50;
@@ -11,17 +16,17 @@ const RESTARTS_MAX = 50;
 interface KnownPod {
   facts: PodFacts;
   sieve: Sieve;
-  /** The expressions that the sieve is made of. */
+  /** The regular expressions that `sieve` was built from. */
   patterns: string;
 }
 
 export interface KnownPods {
   get(uid: string): KnownPod | undefined;
-  /** Asks the node about the Pods of new logs, and periodically about all. */
+  /** Requests information from the node about the Pods of new logs, and periodically about all Pods. */
   learn(logs: Iterable<Followed>): Promise<void>;
 }
 
-/** The interval at which the node is asked whether a container with a line that was begun has ended. */
+/** The interval at which the node is asked whether a container with an incomplete line has exited. */
 const END_MS = 5000;
 
 function asksForEnd(log: Followed, nowMs: number): boolean {
@@ -31,9 +36,9 @@ function asksForEnd(log: Followed, nowMs: number): boolean {
 }
 
 export function createKnownPods(options: {
-  /** Asks the node for facts about Pods. The answer leaves out Pods that the node does not know. */
+  /** Requests information about Pods from the node. Pods that the node does not have are omitted from the response. */
   factsOf: (pods: readonly PodName[]) => Promise<PodFacts[]>;
-  /** The expressions for lines that are left out of the logs of all Pods. */
+  /** Returns the regular expressions for lines that are excluded from the logs of all Pods. */
   leaveOut: () => string;
   /** Called when the labels of a Pod have changed. */
   changed: (facts: PodFacts) => void;

@@ -1,4 +1,4 @@
-/** Leaves out lines that must not be kept, such as those with passwords, before anything is stored or sent. */
+/** Filters out lines that must not be kept, such as lines with passwords, before anything is stored or sent. */
 import { messageOf } from '#src/base/fault.ts';
 import type { Line } from '../line.ts';
 import { expressionOf } from '../store/line-match.ts';
@@ -13,8 +13,8 @@ export interface Sieve {
 const EVERYTHING: Sieve = { keep: (lines) => lines };
 
 /**
- * Makes a sieve of a text with one regular expression a line. When one of them cannot be used, nothing is kept, and each batch has a line
- * that says why: a mistake must not show a password.
+ * Builds a filter from a text with one regular expression per line. If any expression is unusable, all lines are
+ * dropped and each batch gets one line that explains why, because a typo must not expose a password.
  */
 export function sieveOf(text: string | undefined): Sieve {
   const patterns = (text ?? '')

@@ -1,10 +1,11 @@
 /**
- * Reads lines as engines write them to files: Docker as JSON, containerd and the process runtime in the form of CRI.
+ * Parses log lines as container engines write them: Docker as JSON, containerd and the process runtime in the CRI
+ * format.
  *
  *   {"log":"hello\n","stream":"stdout","time":"2026-12-21T07:58:29.123456789Z"}
  *   2026-12-21T07:58:29.123456789Z stdout F hello
  *
- * A long line comes in parts: without a line feed at the end, or with P in place of F.
+ * A long line is split into parts. A part has no trailing line feed (Docker), or has P in place of F (CRI).
  */
 import { cutMark, LINE_CHARS_MAX, type Line, type Micros, type Stream } from '../line.ts';
 
@@ -15,7 +16,7 @@ export interface RawLine {
   text: string;
 }
 
-/** Creates a reader for the times of one file, most of which share their second. */
+/** Creates a timestamp parser for one file. It caches the last second, which most consecutive timestamps share. */
 export function createTimes(): (text: string) => Micros {
   let second = '';
   let secondMs = 0;
@@ -34,7 +35,7 @@ export function createTimes(): (text: string) => Micros {
 
 const BRACE = 123;
 
-/** Reads one line; the result is undefined when it has another form, as after a crash in the middle of a line. */
+/** Parses one line. Returns undefined if it is malformed, as after a crash in the middle of a line. */
 export function rawLineOf(bytes: Buffer, timeOf: (text: string) => Micros): RawLine | undefined {
   const line = bytes[0] === BRACE ? ofDocker(bytes.toString('utf8'), timeOf) : ofCri(bytes, timeOf);
   return line === undefined || Number.isNaN(line.atUs) ? undefined : line;
@@ -58,10 +59,13 @@ function ofDocker(json: string, timeOf: (text: string) => Micros): RawLine | und
   };
 }
 
-/** Docker divides a line only where it has this many bytes. */
+/** The size at which Docker splits a long line. */
 const DOCKER_PART_BYTES = 16 * 1024;
 
-/** Whether a part without a line feed is the last output of a container: Docker holds back shorter ones until more comes or the container ends. */
+/**
+ * Whether a part without a line feed is a container's final output. Docker buffers shorter parts until more output
+ * arrives or the container exits.
+ */
 export const isLastOfDocker = (row: Buffer, { isPart, text }: RawLine): boolean =>
   isPart && row[0] === BRACE && Buffer.byteLength(text) < DOCKER_PART_BYTES;
 
@@ -78,7 +82,7 @@ function ofCri(bytes: Buffer, timeOf: (text: string) => Micros): RawLine | undef
   };
 }
 
-/** The beginning of a line of which more parts come. */
+/** The start of a line whose remaining parts have not arrived yet. */
 interface Begun {
   atUs: Micros;
   text: string;
@@ -86,7 +90,7 @@ interface Begun {
 }
 export type Parts = Partial<Record<Stream, Begun>>;
 
-/** Joins the parts of long lines. `parts` has the lines that were begun; it is kept with the position in the file. */
+/** Joins the parts of long lines. `parts` holds the incomplete lines, and is saved together with the file position. */
 export function createJoiner(parts: Parts = {}): {
   parts: Parts;
   take(raw: RawLine): Line | undefined;

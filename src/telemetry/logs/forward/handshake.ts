@@ -1,4 +1,7 @@
-/** The greeting of the forward protocol where both sides share a key: HELO from the server, PING from the client, PONG from the server. */
+/**
+ * The shared-key handshake of Fluentd's forward protocol: HELO from the server, PING from the client, PONG from the
+ * server.
+ */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { pack, type Unpacked } from './msgpack.ts';
 
@@ -12,14 +15,16 @@ const bytesOf = (value: Unpacked | undefined): Buffer => (Buffer.isBuffer(value)
 
 export const helloOf = (nonce: Uint8Array): Buffer => pack(['HELO', { nonce, auth: '', keepalive: true }]);
 
-/** Makes the client's answer to HELO. Its salt is text here, since some servers take no other. */
+/**
+ * Builds the client's PING in response to HELO. The salt is sent as a string, because some servers accept nothing else.
+ */
 export function pingOf(hello: Unpacked[], { host, salt, key }: { host: string; salt: string; key: string }): Buffer {
   const options = hello[1];
   const nonce = bytesOf(options instanceof Map ? options.get('nonce') : undefined);
   return pack(['PING', host, salt, digestOf(salt, host, nonce, key), '', '']);
 }
 
-/** Checks a PING and makes the server's answer to it. */
+/** Verifies a PING and builds the server's PONG. */
 export function pongOf(
   ping: Unpacked[],
   { host, nonce, key }: { host: string; nonce: Uint8Array; key: string },
@@ -34,7 +39,7 @@ export function pongOf(
   return { isRight, answer };
 }
 
-/** Returns the reason why the server's answer is not accepted, or undefined when it is. */
+/** Returns the reason why the server's PONG is rejected, or undefined if it is valid. */
 export function wrongPong(
   pong: Unpacked[],
   hello: Unpacked[],

@@ -1,6 +1,6 @@
 /**
- * Reads and writes MessagePack as Fluentd's forward protocol uses it. Senders put raw bytes into texts, so a text is read as bytes first;
- * that is why no library does this here.
+ * Encodes and decodes MessagePack as Fluentd's forward protocol uses it. Senders put raw bytes into strings, so strings
+ * are decoded as bytes first, which is why no library is used.
  * Source: msgpack/spec.md, the forward protocol's specification v1.
  */
 
@@ -15,7 +15,7 @@ export class EventTime {
   }
 }
 
-/** The values that can be written: texts as str, bytes as bin. */
+/** The values that can be encoded. Strings become `str` and bytes become `bin`. */
 export type Packable =
   | string
   | number
@@ -74,7 +74,7 @@ function numberOf(value: number): Uint8Array {
   return bytes;
 }
 
-/** The values that are read: a text is bytes, too. */
+/** The decoded values. Strings are returned as bytes too. */
 export type Unpacked = Buffer | number | boolean | null | EventTime | Unpacked[] | Map<string, Unpacked>;
 
 /** The deepest nesting allowed; no sender comes close. */
@@ -90,8 +90,8 @@ class Short extends Error {
 }
 
 /**
- * Reads the value at `from`, and tells where the next one begins. When the value has not arrived as a whole, `needed` is the least number
- * of bytes that it has. @throws Error when the bytes are no MessagePack.
+ * Decodes the value at `from` and returns the offset of the next one. If the value is incomplete, `needed` is its
+ * minimum size in bytes. @throws Error if the bytes are not valid MessagePack.
  */
 export function unpack(
   bytes: Buffer,
@@ -172,7 +172,7 @@ class Reader {
   }
 }
 
-/** Turns a value into one that JSON can hold. Bytes that are no text become one, with marks in their place. */
+/** Converts a decoded value to one that JSON can hold. Invalid UTF-8 bytes become replacement characters. */
 export function plainOf(value: Unpacked): unknown {
   if (Buffer.isBuffer(value)) return value.toString('utf8');
   if (value instanceof EventTime) return new Date(value.seconds * 1000 + value.nanos / 1e6).toISOString();

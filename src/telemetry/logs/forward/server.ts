@@ -1,6 +1,6 @@
 /**
- * Receives the forward protocol: from Fluentd, Fluent Bit, Docker's log driver and the loggers of many languages. Without a shared key only
- * Pods are accepted as senders, since their address tells who they are.
+ * Receives logs by the forward protocol from Fluentd, Fluent Bit, Docker's log driver and logging libraries. Without a
+ * shared key only Pods are accepted as senders, because their IP address identifies them.
  */
 import { randomBytes } from 'node:crypto';
 import { createServer, type Socket } from 'node:net';
@@ -22,7 +22,10 @@ const SENDER_REFUSED: ExpiringProblemKind = {
 const CONNECTIONS_MAX = 1000;
 const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 const IDLE_MS_MAX = 10 * 60_000;
-/** Enough for 10,000 chunk ids: senders repeat the chunks for which they got no answer. */
+/**
+ * The size of the cache of received chunk ids, enough for 10,000. Senders resend chunks for which they got no
+ * acknowledgement.
+ */
 const CHUNK_IDS_BYTES_MAX = 8 * MIB;
 
 export interface ForwardServer {
@@ -38,12 +41,12 @@ export interface ForwardOptions {
   nodeName: string;
   /** Whether a sender is accepted without a key. */
   isKnown: (address: string) => Promise<boolean>;
-  /** Keeps the events. It resolves when they are safe, and rejects when the sender is to try again. */
+  /** Stores the events. Resolves once they are safely stored, and rejects if the sender should retry. */
   take: (events: readonly ReceivedEvent[], address: string) => Promise<void>;
   log: Log;
 }
 
-/** Listens at the port. Faults: those of listening. */
+/** Starts listening on the port. Faults: the errors of `listen`. */
 export function createForwardServer(options: ForwardOptions): Promise<ForwardServer> {
   const { port, host, log } = options;
   const chunks = new BoundedCache<string, true>({ bytesMax: CHUNK_IDS_BYTES_MAX });
@@ -61,12 +64,12 @@ export function createForwardServer(options: ForwardOptions): Promise<ForwardSer
   });
   server.maxConnections = CONNECTIONS_MAX;
   return new Promise((resolve, reject) => {
-    // After the start a failed accept is an 'error', too, which must not end the process.
+    // After startup, a failed accept also emits 'error', which must not crash the process.
     server.on('error', reject);
     server.listen(port, host, () => {
       const close = (): void => {
         server.close();
-        // Senders keep their connections, and another key may count from now on.
+        // Open connections are closed too, because senders keep them open and the shared key may have changed.
         for (const socket of sockets) socket.destroy();
       };
       resolve({ port: (server.address() as { port: number }).port, close });
@@ -108,7 +111,7 @@ async function serve(
 async function* valuesOf(socket: Socket): AsyncGenerator<Unpacked> {
   let parts: Buffer[] = [];
   let bytes = 0;
-  /** The least number of bytes with which the next message may be whole: it is not read again before. */
+  /** The minimum number of bytes for the next message to be complete. Decoding is not retried before then. */
   let needed = 1;
   for await (const part of socket as AsyncIterable<Buffer>) {
     parts.push(part);
@@ -128,7 +131,7 @@ async function* valuesOf(socket: Socket): AsyncGenerator<Unpacked> {
   }
 }
 
-/** Reads a message in any of its four forms. @throws Error when it has none of them. */
+/** Parses a message in any of the protocol's four modes. @throws Error if it matches none of them. */
 export function eventsOf(message: Unpacked[]): { events: ReceivedEvent[]; chunk: string | undefined } {
   const [first, second, third, fourth] = message;
   if (!Buffer.isBuffer(first)) throw new Error('a message begins with its tag');

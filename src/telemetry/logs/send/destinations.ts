@@ -22,8 +22,8 @@ const WRONG_DESTINATION: ProblemKind = {
 };
 
 /**
- * A Service, such as `loki.monitoring.svc` or `loki.monitoring.svc.cluster.local`. The DNS of the machine, which this process asks, does
- * not know it.
+ * Matches a Service name such as `loki.monitoring.svc` or `loki.monitoring.svc.cluster.local`. This process uses the
+ * host's DNS, which cannot resolve such names.
  */
 const SERVICE = /^([^.]+)\.([^.]+)\.svc(\..+)?$/;
 
@@ -87,7 +87,10 @@ function destinationOf(one: SendSettings, secrets: Secrets, lookup: LookupFuncti
   });
 }
 
-/** Forgets the positions of destinations that are no longer set; one that is set again later starts over. */
+/**
+ * Deletes the positions of destinations that are no longer configured. A destination that is configured again later
+ * starts afresh.
+ */
 function forgetOthers(history: History, names: readonly string[]): void {
   const segment = history.current();
   const rows = segment.sql('SELECT DISTINCT destination FROM sent').all();

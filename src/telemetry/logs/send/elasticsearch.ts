@@ -3,7 +3,7 @@ import { messageOf } from '#src/base/fault.ts';
 import { comesAgain, type Destination, type Outcome, outcomeOf, post, type Posted, type Target } from './outcome.ts';
 import { idOf, recordOf, type SentLine } from './sent-line.ts';
 
-/** The default index. By its own templates, Elasticsearch makes a data stream of this name. */
+/** The default index. Elasticsearch's built-in templates create a data stream for this name. */
 const INDEX_DEFAULT = 'logs-kontiki-default';
 const THERE_ALREADY = 409;
 

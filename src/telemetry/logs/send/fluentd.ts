@@ -28,7 +28,7 @@ export interface FluentdTarget {
 
 interface Link {
   socket: Socket;
-  /** Returns the next value that the other side sends. It rejects when the connection ends. */
+  /** Returns the next value that the peer sends. Rejects when the connection closes. */
   next: (timeoutMs: number) => Promise<Unpacked>;
 }
 

@@ -2,7 +2,7 @@
 import { type Destination, outcomeOf, post, type Target } from './outcome.ts';
 import { nanosOf, type SentLine, textOf } from './sent-line.ts';
 
-/** Loki's operator has blocked these lines: they are not taken, and must not come again. */
+/** The status for lines that Loki's operator has blocked. They were not accepted, and must not be sent again. */
 const BLOCKED = 260;
 const APP_LABELS = ['app.kubernetes.io/name', 'app'];
 

@@ -64,7 +64,7 @@ const attribute = (to: ProtobufWriter, field: number, key: string, value: string
     pair.text(1, key).message(2, (any) => (typeof value === 'string' ? any.text(1, value) : any.varint(3, value))),
   );
 
-/** Reads an ExportLogsServiceResponse. Lines that it refuses are lost for good, and must not be sent again. */
+/** Parses an ExportLogsServiceResponse. Lines that it rejects are lost permanently, and must not be sent again. */
 function judge({ bytes }: Posted): Outcome {
   try {
     for (const partial of protobufFields(bytes)) {
@@ -75,7 +75,7 @@ function judge({ bytes }: Posted): Outcome {
       if (count > 0) return { state: 'done', refused: { count, why } };
     }
   } catch {
-    // The status has confirmed the lines already, so an unreadable answer does not matter.
+    // The HTTP status has already confirmed the lines, so an unreadable response body does not matter.
   }
   return { state: 'done' };
 }

@@ -1,4 +1,4 @@
-/** The outcome of sending lines, for all protocols, and the request over HTTP. */
+/** The result of sending log lines, shared by all protocols, and the HTTP request helper. */
 import type { LookupFunction } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { messageOf } from '#src/base/fault.ts';
@@ -6,7 +6,7 @@ import { createAgents, sendRequest } from '#src/drivers/egress/egress.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import type { SentLine } from './sent-line.ts';
 
-/** The lines that the receiver will never take. */
+/** The lines that the receiver has rejected permanently. */
 interface Refused {
   count: number;
   why: string;
@@ -19,7 +19,7 @@ export type Outcome =
   /** The request was too large: send fewer lines at once. */
   | { state: 'less' };
 
-/** Sends lines once. It never rejects. */
+/** A log destination. `send` makes one attempt and never rejects. */
 export interface Destination {
   send(lines: readonly SentLine[]): Promise<Outcome>;
   close(): void;
@@ -28,25 +28,31 @@ export interface Destination {
 export interface Target {
   url: string;
   headers: Record<string, string>;
-  /** Resolves names, those of the cluster's Services among them. */
+  /** Resolves host names, including the names of the cluster's Services. */
   lookup: LookupFunction;
   ca?: string | undefined;
 }
 
 const ANSWER_MS_MAX = 60_000;
 const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
-/** The statuses after which a request is repeated later. Requests with other statuses from 400 on would be refused again. */
+/**
+ * The HTTP statuses after which a request is retried later. Requests with other statuses from 400 up would be rejected
+ * again.
+ */
 const LATER = [408, 425, 429, 500, 502, 503, 504];
-/** The statuses that come from wrong settings or a wrong receiver: the lines wait until someone has corrected it. */
+/**
+ * The HTTP statuses caused by wrong settings or a wrong receiver. The lines stay queued until someone corrects the
+ * problem.
+ */
 const TO_MEND = [401, 403, 404, 405, 407];
 
-/** Whether lines with this status come again later, and are not lost. */
+/** Whether lines that got this HTTP status are retried later rather than dropped. */
 export const comesAgain = (status: number): boolean => LATER.includes(status) || TO_MEND.includes(status);
 
 export interface Posted {
   status: number;
   body: string;
-  /** The same, as it came. */
+  /** The response body as raw bytes. */
   bytes: Buffer;
   retryAfterMs?: number;
 }
@@ -54,7 +60,7 @@ export interface Posted {
 /** Batches follow each other closely, so their connections stay open for a while. */
 const agents = createAgents({ keepAlive: true, timeout: 5000 });
 
-/** Sends a POST request. @throws Error when there is no answer. */
+/** Sends a POST request. @throws Error if there is no response. */
 export function post(
   { url, headers, lookup, ca }: Target,
   path: string,
@@ -102,7 +108,7 @@ export function post(
   });
 }
 
-/** What an HTTP status means for all lines of a request. */
+/** Runs a request and maps its HTTP status to an outcome for all of its lines. */
 export async function outcomeOf(
   lines: readonly SentLine[],
   act: () => Promise<Posted>,

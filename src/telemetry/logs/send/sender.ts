@@ -1,6 +1,7 @@
 /**
- * Sends all lines to one destination, in the order of each run, from the position that it had before a restart. The history is its queue:
- * lines that are deleted there before they could be sent are lost, which is logged.
+ * Sends all lines to one destination, in order within each container run, and resumes from the saved position after a
+ * restart. The log history is the queue, so lines that are deleted from it before they are sent are lost. The loss is
+ * logged.
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
@@ -31,12 +32,12 @@ const LINES_MAX = 2000;
 const CHARS_MAX = 1024 * 1024;
 const RETRY_MS = 500;
 const RETRY_MS_MAX = 60_000;
-/** A row with this number in place of a run tells that the destination is known. */
+/** A row with this value in place of a run id marks the destination as already known. */
 const KNOWN = 0;
 
 export interface Sender {
   stop(): void;
-  /** The number of lines that wait. */
+  /** Returns the number of lines that have not been sent yet. */
   waiting(): number;
   state(): ReceiverState;
 }
@@ -49,7 +50,7 @@ export interface SenderOptions {
   nodeName: string;
   clock: Clock;
   log: Log;
-  /** A random number from 0 to 1, which spreads the repetitions of many nodes. */
+  /** Returns a random number from 0 to 1, used to spread out the retries of many nodes. */
   random?: () => number;
 }
 
@@ -63,7 +64,7 @@ export function createSender(options: SenderOptions): Sender {
   let dropped = 0;
   const cursor = begin(history, name);
 
-  /** Takes some lines, and the position of each run after them. */
+  /** Collects the next batch of lines, and the position of each run after it. */
   function batch(): { lines: SentLine[]; next: Map<number, number> } {
     const lines: SentLine[] = [];
     const next = new Map<number, number>();
@@ -80,7 +81,7 @@ export function createSender(options: SenderOptions): Sender {
       const lost = (found[0]?.number ?? source.next) - from;
       if (lost > 0) {
         dropped += lost;
-        // They are not counted again when this batch is recreated.
+        // Advance the cursor, so that the lost lines are not counted again when this batch is rebuilt.
         cursor.set(source.id, from + lost);
         log.warn(
           'lines were too old before they could be sent',
@@ -128,7 +129,7 @@ export function createSender(options: SenderOptions): Sender {
     return 'done';
   }
 
-  /** Returns the time until there may be more to send. */
+  /** Sends one batch, and returns the delay until there may be more to send. */
   async function work(): Promise<number> {
     const { lines, next } = batch();
     if (lines.length > 0 && (await sendAll(lines)) === 'less') {
@@ -177,7 +178,7 @@ export function createSender(options: SenderOptions): Sender {
   };
 }
 
-/** The position of each run. A new destination gets only the lines that come from now on. */
+/** Returns the saved position of each run. A new destination receives only lines that arrive from now on. */
 function begin(history: History, name: string): Map<number, number> {
   const rows = history.current().sql('SELECT source, next FROM sent WHERE destination = ?').all(name);
   const found = new Map(rows.map(({ source, next }) => [Number(source), Number(next)]));

@@ -1,4 +1,4 @@
-/** A line as it is sent, with all that is known of its container. */
+/** An outgoing log line, with the metadata of its container. */
 import type { FoundLine } from '../line.ts';
 import type { Run } from '../store/history.ts';
 
@@ -10,7 +10,9 @@ export interface SentLine extends FoundLine {
 /** The id of a line, which stays the same however often the line is sent. */
 export const idOf = ({ run, number }: SentLine): string => `${run.podUid}-${run.container}-${run.attempt}-${number}`;
 
-/** The time of a line in nanoseconds. Lines of one microsecond keep their order, and their times differ. */
+/**
+ * Returns the time of a line in nanoseconds. Lines within one microsecond get distinct times that preserve their order.
+ */
 export const nanosOf = ({ atUs, number }: SentLine): string => `${atUs}${String(number % 1000).padStart(3, '0')}`;
 
 export const textOf = ({ text }: SentLine): string => text.replaceAll('\u2028', '\n');
@@ -27,7 +29,8 @@ export function recordOf(line: SentLine): Record<string, unknown> {
       pod_id: run.podUid,
       container_name: run.container,
       host: node,
-      // Elasticsearch makes an object of a name with a dot, and `app` cannot be a text beside `app.kubernetes.io/name` then.
+      // Dots are replaced because Elasticsearch treats a dotted name as a nested object, so a string `app` would
+      // conflict with `app.kubernetes.io/name`.
       labels: Object.fromEntries(Object.entries(run.labels).map(([name, value]) => [name.replaceAll('.', '_'), value])),
     },
   };

@@ -1,10 +1,10 @@
 /**
- * A block: consecutive lines of one run of a container, compressed. Lines of one program resemble each other, so that a line takes a
- * tenth of its length.
+ * A block holds consecutive lines of one container run, compressed. Lines of one program are similar, so a line takes
+ * about a tenth of its length. The layout is:
  *
- *   number of lines · for each line: microseconds since the one before and the stream · texts, joined by line feeds
+ * line count · for each line: microseconds since the previous line, and the stream · the texts, joined by line feeds
  *
- * Numbers have a variable length (LEB128), as in protobuf.
+ * Numbers are variable-length (LEB128), as in protobuf.
  */
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import type { Line, Micros } from '../line.ts';

@@ -1,11 +1,17 @@
-/** Copies some runs' lines from one file of the history to another. The index of terms cannot delete, so lines are removed this way. */
+/**
+ * Copies the lines of selected runs from one history file to another. The full-text index does not support deletion, so
+ * lines are removed by copying the rest.
+ */
 import { unpackBlock } from './block.ts';
 import type { Grams } from './match.ts';
 import type { Segment } from './segment.ts';
 
 const BLOCKS_PER_STEP = 8;
 
-/** `to` is empty, or has the lines that precede those of `from`. Yields after each short step. Faults: errors of SQLite. */
+/**
+ * Copies the lines of `sources`. `to` must be empty or hold the lines that precede those of `from`. Yields after each
+ * short step. Faults: SQLite errors.
+ */
 export function* copyLines(
   { from, to }: { from: Segment; to: Segment },
   sources: readonly number[],

@@ -1,6 +1,6 @@
 /**
- * The files of the history in their folder, and how one follows the other: `lines-000001.db` and so on, the newest
- * last. A damaged file gets another name.
+ * Manages the files of the log history and their rotation: `lines-000001.db` and so on, with the newest last. A damaged
+ * file is renamed.
  */
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,7 +9,10 @@ import type { Log } from '#src/base/ports/log.ts';
 import { openSegment, type Segment } from './segment.ts';
 import { copySources } from './sources.ts';
 
-/** The usual number of files if lines come evenly. A file expires whole, which drops this fraction of the history. */
+/**
+ * The usual number of files if lines arrive at a steady rate. A file expires as a whole, which drops one such part of
+ * the history.
+ */
 export const FILES = 8;
 
 export interface Limits {
@@ -17,9 +20,9 @@ export interface Limits {
   ageMsMax: number;
 }
 
-/** Makes the next file, with the rows of the runs that continue. Faults: errors of SQLite. */
+/** Creates the next file, with the rows of the runs that continue. Faults: SQLite errors. */
 export function nextSegment(before: Segment, directory: string, kept: ReadonlySet<number>): Segment {
-  // The file gets its name only when it has the rows: without them all logs would be read again.
+  // The file gets its final name only once it has those rows. Without them all logs would be read again.
   const path = fileOf(directory, (filesIn(directory).at(-1)?.number ?? 0) + 1);
   const begun = `${path}.new`;
   removeFile(begun);
@@ -34,7 +37,7 @@ export function nextSegment(before: Segment, directory: string, kept: ReadonlySe
   return openSegment(path, { isReadOnly: false });
 }
 
-/** Closes a file to which no more lines come. */
+/** Closes a file that will receive no more lines. */
 export function complete(segment: Segment, { nowMs, log }: { nowMs: () => number; log: Log }): void {
   try {
     segment.complete();
@@ -42,13 +45,13 @@ export function complete(segment: Segment, { nowMs, log }: { nowMs: () => number
     log.warn('a part of the log history stays in several files', { path: segment.path, why: messageOf(error) });
   }
   segment.close();
-  // The time of the file becomes that of its last line.
+  // Set the file's modification time, which stands for the time of its last line.
   utimesSync(segment.path, nowMs() / 1000, nowMs() / 1000);
 }
 
 const FILE = /^lines-(\d{6,})\.db$/;
 const DAMAGED = /^lines-(\d{6,})\.db\.damaged$/;
-/** The endings of the files that SQLite keeps beside one that is being written. */
+/** The suffixes of the auxiliary files that SQLite keeps next to a database that is being written. */
 const BESIDE = ['-wal', '-shm', '-journal'];
 
 export interface StoredFile {
@@ -85,7 +88,10 @@ export function removeFile(path: string): void {
 const REPLACEMENT = /^lines-(\d{6,})\.db\.replaces-(\d+)$/;
 const UNFINISHED = /^lines-\d{6,}\.db\.new$/;
 
-/** Puts `copy` in the place of `file`, with its time. If the copy also has the lines of `joined`, that file is removed. */
+/**
+ * Replaces `file` with `copy`, preserving its modification time. If the copy also contains the lines of `joined`, that
+ * file is removed.
+ */
 export function replaceFiles(copy: string, file: StoredFile, joined: StoredFile | undefined): void {
   utimesSync(copy, file.atMs / 1000, file.atMs / 1000);
   // This name commits the change: after a crash `finishReplacing` does the rest, so no line is lost or doubled.
@@ -104,7 +110,7 @@ export function finishReplacing(directory: string): void {
   }
 }
 
-/** Renames a damaged file. It stays until its age is over, for users who can repair it. */
+/** Renames a damaged file. It is kept until it reaches the age limit, in case a user can repair it. */
 export function setAside(path: string, nowMs: number): void {
   for (const end of BESIDE) rmSync(path + end, { force: true });
   renameSync(path, `${path}.damaged`);

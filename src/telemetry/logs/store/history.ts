@@ -1,7 +1,8 @@
 /**
- * The lines of a node's containers, on disk: written in batches, found again after restarts, and deleted by age and size.
- * Owns: the files of its folder; the numbers of lines. A run's lines and the position in its log are written together, so that a crash
- * neither loses nor doubles a line.
+ * The log history: the lines of a node's containers on disk. They are written in batches, survive restarts, and are
+ * deleted by age and size.
+ * Owns: the files in its directory; the line numbers. A run's lines and the position in its log are written together,
+ * so that a crash neither loses nor duplicates a line.
  * Read next: segment.ts (one file), search.ts, ranges.ts (all lines in order, for senders), shrink.ts (the size limit).
  */
 import { statSync } from 'node:fs';
@@ -37,7 +38,7 @@ const SET_ASIDE: ExpiringProblemKind = {
 
 export type { Run, Source };
 
-/** The most runs without a log that are copied into a new file, since senders may still need them. */
+/** The maximum number of finished runs that are copied into a new file, because senders may still need them. */
 const GONE_MAX = 1000;
 
 export interface PodFacts {
@@ -50,31 +51,34 @@ export interface PodFacts {
 export interface History {
   readonly grams: Grams;
   readonly sources: ReadonlyMap<number, Source>;
-  /** Returns the source of a run. A new run began at the given time, or now. */
+  /** Returns the source of a container run, creating it if needed. A new run starts at `begunMs`, or now. */
   sourceOf(run: ContainerRun, pod: PodFacts, begunMs?: number): Source;
-  /** Notes how the run before had ended. */
+  /** Records how the previous run ended. */
   note(source: Source, why: string): void;
   /** Updates the labels of a Pod, which may change while it runs. */
   describe(pod: PodFacts): void;
   /**
-   * Adds lines, which are written with the next flush, or at once when there are many.
-   * Faults: errors of SQLite. Then the lines wait in memory, and the caller adds no more until a flush succeeds.
+   * Adds lines. They are written with the next flush, or at once if many are pending.
+   * Faults: SQLite errors. The lines then stay in memory, and the caller must add no more until a flush succeeds.
    */
   append(source: Source, lines: readonly Line[], position: string): void;
   /** Writes the pending lines. Faults: errors of SQLite. */
   flush(): void;
-  /** Whether the current file has its share of the size limit, so that `tidy` is due. */
+  /** Whether the current file has reached its share of the size limit, so that `tidy` is due. */
   isFileFull(): boolean;
-  /** Begins a new file when it is time, and deletes lines that are too old or too many. One call at a time. */
+  /** Rotates to a new file when due, and deletes lines beyond the age and size limits. Calls must not overlap. */
   tidy(): Promise<void>;
-  /** Deletes all complete files, because others need the disk space. */
+  /** Deletes all completed files to free disk space for other uses. */
   makeRoom(): void;
   /** Call it when the newest file is damaged: nothing more is written, and the history must be opened again. */
   abandon(): void;
   current(): Segment;
-  /** Prevents a new file while a caller reads in slices. The caller ends this with the function that it gets. */
+  /** Prevents rotation while a caller reads in slices. Returns the function that releases the hold. */
   hold(): () => void;
-  /** The complete files with lines since a time, the newest first. They stay readable while `tidy` replaces them. */
+  /**
+   * Returns the completed files that have lines since the given time, newest first. They stay readable while `tidy`
+   * replaces them.
+   */
   earlier(sinceUs?: Micros): Iterable<Segment>;
   close(): void;
 }
@@ -143,9 +147,9 @@ class StoredHistory implements History {
     this.#ids.set(keyOf(source), source.id);
   }
 
-  /** Begins the next file with the runs that continue, and completes the one before. */
+  /** Starts the next file with the runs that continue, and completes the previous file. */
   #successorOf(before: Segment): Segment {
-    // The highest id stays: the next id follows it, and none may be used again.
+    // The run with the highest id is always kept, because the next id is derived from it and ids must not be reused.
     const last = Math.max(...this.sources.keys());
     const gone = [...this.sources.values()].filter(({ id, isGone }) => isGone && id !== last).slice(0, -GONE_MAX);
     const kept = new Set(this.sources.keys()).difference(new Set(gone.map(({ id }) => id)));

@@ -1,6 +1,6 @@
 /**
- * Tests whether lines match a search: a text, as `grep -i -F` looks for it, or a regular expression of JavaScript. Expressions come from
- * users, and some take forever on some lines, so they run under a limit of time.
+ * Tests whether lines match a search: either a literal text, as with `grep -i -F`, or a JavaScript regular expression.
+ * Expressions come from users and may run practically forever on some lines, so they run with a time limit.
  */
 import { createContext, Script } from 'node:vm';
 import { Fault } from '#src/base/fault.ts';
@@ -10,19 +10,19 @@ import type { Grams } from './match.ts';
 /** The time that an expression may take for the lines of one block. */
 const EXPRESSION_MS_MAX = 200;
 /**
- * The number of tries after a timeout. On a busy machine this process waits for others, and only time that the expression itself has used
- * counts against it.
+ * The maximum number of attempts after a timeout. On a busy machine this process waits for the CPU, and only the time
+ * that the expression itself used counts against it.
  */
 const TRIES_MAX = 20;
 
 export interface Match {
-  /** The query of FTS5 for the index; undefined when any block may have such lines. */
+  /** The FTS5 query for the index, or undefined if any block may contain matching lines. */
   query: string | undefined;
-  /** Returns the places in the text of the lines that match; undefined when all lines match. */
+  /** Returns the indices of the matching lines in the text. Undefined if all lines match. */
   find: ((texts: string) => number[]) | undefined;
 }
 
-/** Compiles a search. Faults: LOGS_PATTERN names the mistake in an expression. */
+/** Compiles a search. Faults: LOGS_PATTERN, which names the error in the expression. */
 export function matchOf(asked: { search?: string; regexp?: string }, grams: Grams): Match {
   if (asked.regexp !== undefined && asked.search !== undefined)
     throw new Fault('LOGS_PATTERN', 'look for a text or for a regular expression, not for both', 'never');
@@ -52,7 +52,9 @@ function linesWith(texts: string, sought: string): number[] {
   return found;
 }
 
-/** Returns a function for the places of the lines that match. Faults: LOGS_PATTERN. */
+/**
+ * Compiles a regular expression into a function that returns the indices of the matching lines. Faults: LOGS_PATTERN.
+ */
 export function expressionOf(pattern: string): (lines: readonly string[]) => number[] {
   const expression = patternOf(pattern);
   const place = {
@@ -82,14 +84,17 @@ export function expressionOf(pattern: string): (lines: readonly string[]) => num
   };
 }
 
-/** The texts that every match must have, as far as that is plain to see; texts in groups or alternatives are left out. */
+/**
+ * Extracts the literal text that every match must contain, in the simple cases. Text in groups or alternatives is
+ * ignored.
+ */
 export function literalsOf(pattern: string): string {
   const source = pattern.replace(/^\(\?i\)/, '');
   if (/[|()]/.test(source)) return '';
   return (
     source
       .replace(/\[(?:\\.|[^\]\\])*\]/g, '\u0080')
-      // A letter after a backslash stands for something else, and the digits of \x41 do not stand for themselves.
+      // Escape sequences are not literal text, and neither are the digits of an escape such as \x41.
       .replace(/\\(?:[xuck]\S*|.)/g, '\u0080')
       .replace(/.(?:[?*]|\{[^}]*\})/g, '\u0080')
       .replace(/[.^$+]/g, '\u0080')

@@ -1,14 +1,17 @@
-/** The number of terms as a power of two. With fewer terms, each would be in almost every block. */
+/** The base-2 logarithm of the number of index terms. With fewer terms, each would occur in almost every block. */
 const TERM_BITS = 18;
 const HASH = 0x9e3779b1;
 
-/** The small letter of each byte: capital letters count as small ones. */
+/** Maps each byte to its ASCII lower case, so that searches are case-insensitive. */
 const FOLDED = Uint8Array.from({ length: 256 }, (_, byte) => (byte >= 65 && byte <= 90 ? byte + 32 : byte));
 
 export interface Grams {
-  /** The terms of a text, each once, in the form in which FTS5 takes a document. */
+  /** Returns the distinct terms of a text, formatted as an FTS5 document. */
   document(text: Uint8Array): string;
-  /** A query of FTS5; undefined when the text is too short for the index, so that every block may have it. */
+  /**
+   * Returns the FTS5 query for a text, or undefined if the text is too short for the index, so that any block may
+   * contain it.
+   */
   query(text: string): string | undefined;
 }
 
@@ -43,7 +46,7 @@ export function createGrams(): Grams {
   return {
     document: (text) => termsOf(text).join(' '),
     query(text) {
-      // Only the ASCII parts are used: outside of ASCII, small and capital letters have different bytes.
+      // Only the ASCII parts are used, because upper and lower case are not folded outside ASCII.
       const terms = text.split(/[^\0-\x7f]+/).flatMap((part) => termsOf(Buffer.from(part)));
       return terms.length === 0 ? undefined : [...new Set(terms)].map((term) => `"${term}"`).join(' AND ');
     },

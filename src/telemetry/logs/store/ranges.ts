@@ -4,15 +4,18 @@ import { linesOf, unpackBlock } from './block.ts';
 import type { Segment } from './segment.ts';
 import type { History, Source } from './history.ts';
 
-/** Reads about `linesMax` lines from a number on. Lines that are no longer kept are skipped, which their numbers show. */
+/**
+ * Reads about `linesMax` lines, starting at line number `from`. Lines that are no longer stored are skipped, which
+ * shows as a gap in the numbers.
+ */
 export function linesFrom(history: History, source: Source, from: number, linesMax: number): FoundLine[] {
   if (from >= source.next) return [];
   if (from >= source.begun) return newestLines(history, source, from, linesMax);
-  /** The lines from the oldest file that has any of those wanted. */
+  /** The lines from the oldest file that has any of the requested lines. */
   let oldest: FoundLine[] = [];
   for (const segment of history.earlier()) {
     const found = linesIn(segment, source.id, from, linesMax);
-    // A run may have been silent for the time of a whole file.
+    // A run may have written nothing during the whole period of a file.
     if (found.length === 0) continue;
     oldest = found;
     if (found[0]?.number === from) break;

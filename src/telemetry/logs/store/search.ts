@@ -1,4 +1,4 @@
-/** Finds lines of this node: the newest that match, from all its files. Long searches let other work run in between. */
+/** Searches all of this node's log files for the newest matching lines. Long searches yield to other work. */
 import { realTimeSlices } from '#src/telemetry/series/time-slices.ts';
 import type { FoundLine, Micros } from '../line.ts';
 import { linesOf, unpackBlock } from './block.ts';
@@ -7,7 +7,7 @@ import { type Match, matchOf } from './line-match.ts';
 import type { Segment } from './segment.ts';
 import { begunOf, type Run } from './sources.ts';
 
-/** The time of one slice of a search, after which other work gets its turn. */
+/** How long to search before yielding to other work. */
 const SLICE_MS = 15;
 /** The time after which a search ends with the lines that it has found. */
 const SEARCH_MS_MAX = 20_000;
@@ -18,16 +18,16 @@ export interface Sought {
   untilUs: Micros;
   search?: string;
   regexp?: string;
-  /** The most lines of the answer; the newest are kept. */
+  /** The maximum number of lines in the result. The newest lines are kept. */
   linesMax: number;
 }
 
 export interface Found {
   /** The lines that match, the oldest first. */
   lines: (FoundLine & { run: Run })[];
-  /** The runs that were searched, whether they have such lines or not. */
+  /** The runs that were searched, whether or not they have matching lines. */
   runs: Run[];
-  /** True when there may be more lines, which are older. */
+  /** True if there may be more, older matching lines. */
   isCut: boolean;
 }
 
@@ -38,7 +38,7 @@ export async function searchHistory(history: History, sought: Sought): Promise<F
   try {
     history.flush();
   } catch {
-    // On a full disk the newest lines wait in memory; the others can be searched.
+    // On a full disk the newest lines stay in memory. The other lines can still be searched.
   }
   const begunMs = performance.now();
   const slices = realTimeSlices(SLICE_MS);
@@ -70,7 +70,7 @@ class Finder {
   readonly #match: Match;
   readonly #runs = new Map<string, Run>();
   #lines: Found['lines'] = [];
-  /** The time before which lines are not wanted, since there are enough newer ones. */
+  /** Lines older than this time are skipped, because enough newer ones have been found. */
   #floorUs: Micros;
 
   constructor(sought: Sought, match: Match) {

@@ -1,14 +1,15 @@
 /**
- * One file of the history: a database with the lines of some hours. The newest file is written; the others are complete, and are deleted
- * whole when they are too old or the disk space is used up.
+ * A segment is one file of the log history: a SQLite database with a few hours of lines. Only the newest file is
+ * written. The others are complete, and are deleted as a whole when they are too old or the disk space is used up.
  *
- * New lines are rows of `recent`. When a run has enough of them, they become a block (block.ts) with its terms in `grams` (match.ts).
- * `sources` holds what is needed to read on after a restart; a file begins with a copy of those rows from the file before.
+ * New lines are rows of `recent`. When a run has enough of them, they become a block (block.ts) with its terms in
+ * `grams` (trigrams.ts). `sources` holds what is needed to resume reading after a restart, and each file starts with a
+ * copy of those rows from the previous file.
  */
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import { Fault } from '#src/base/fault.ts';
 
-/** The version of the tables. Raise it with every change of them, and read the earlier versions, too. */
+/** The schema version. Increment it with every schema change, and keep reading the earlier versions. */
 const FORMAT = 1;
 const SCHEMA = `
   CREATE TABLE pods (id INTEGER PRIMARY KEY, uid TEXT UNIQUE, namespace TEXT, name TEXT, labels TEXT);
@@ -43,7 +44,7 @@ export interface Segment {
   /** Runs `act` as one transaction: all of its changes are kept, or none. */
   transaction(act: () => void): void;
   bytes(): number;
-  /** Call it when no more lines come: the files that SQLite keeps beside this one are merged into it. */
+  /** Merges SQLite's auxiliary files into the database. Call it when no more lines will be added. */
   complete(): void;
   close(): void;
 }
@@ -100,10 +101,10 @@ export function openSegment(path: string, { isReadOnly }: { isReadOnly: boolean 
 const FULL = 13;
 const DAMAGED = [11, 26];
 
-/** What an SQLite error means for the history. */
+/** Classifies a SQLite error as a full disk, a damaged file or something else. */
 export function troubleOf(error: unknown): 'full' | 'damaged' | 'other' {
   const { errcode, code } = error as { errcode?: number; code?: string };
-  // The lowest byte is the kind of error; the others tell details.
+  // The lowest byte is SQLite's primary result code. The higher bytes hold the extended code.
   const kind = (errcode ?? 0) & 0xff;
   if (kind === FULL || code === 'ENOSPC') return 'full';
   return DAMAGED.includes(kind) ? 'damaged' : 'other';

@@ -1,6 +1,6 @@
 /**
- * Keeps the history within its size. The largest users lose their oldest lines, so that one loud Pod cannot erase the history of
- * others. A complete file is never changed: a copy without those lines replaces it.
+ * Keeps the log history within its size limit. The largest consumers lose their oldest lines, so that one noisy Pod
+ * cannot erase the history of others. A completed file is never modified. A copy without those lines replaces it.
  */
 import { copyFileSync } from 'node:fs';
 import { messageOf } from '#src/base/fault.ts';
@@ -20,7 +20,7 @@ const FULL: ExpiringProblemKind = {
   afterMs: 0,
   expiresMs: 15 * 60_000,
 };
-/** Losing lines is a problem if they are younger than this part of the age limit. */
+/** Deleting lines is reported as a problem if they are younger than this fraction of the age limit. */
 const EARLY_PART = 1 / 4;
 const MB = 1024 * 1024;
 
@@ -33,7 +33,10 @@ interface ShrinkOptions {
   log: Log;
 }
 
-/** Yields after each short step. Faults: errors of SQLite on a full disk. */
+/**
+ * Deletes lines until the history fits its size limit. Yields after each short step. Faults: SQLite errors on a full
+ * disk.
+ */
 export function* shrinkHistory(options: ShrinkOptions): Generator<void> {
   const { directory, limits, current, nowMs, log } = options;
   const usage = new Map<string, RunUsage[]>();
@@ -52,7 +55,7 @@ export function* shrinkHistory(options: ShrinkOptions): Generator<void> {
     const isLost = (run: RunUsage): boolean => users.some((user) => belongsTo(run, user));
     const index = files.findIndex((file) => runsIn(file).length === 0 || runsIn(file).some(isLost));
     const file = files[index];
-    // The excess is in the current file, which a search keeps from being completed.
+    // The excess is in the current file, which cannot be rotated while a search is running.
     if (file === undefined) return;
     const loser = users.find((user) => runsIn(file).some((run) => belongsTo(run, user)));
     if (loser !== undefined && nowMs - file.atMs < limits.ageMsMax * EARLY_PART)
@@ -64,7 +67,7 @@ export function* shrinkHistory(options: ShrinkOptions): Generator<void> {
   }
 }
 
-/** A file that cannot be read has no lines that anybody could find. */
+/** Returns the space that each run uses in a file. An unreadable file counts as having no lines. */
 function usageOfFile({ path, isDamaged }: StoredFile): RunUsage[] {
   if (isDamaged) return [];
   let segment: Segment | undefined;
@@ -79,13 +82,16 @@ function usageOfFile({ path, isDamaged }: StoredFile): RunUsage[] {
   }
 }
 
-/** The remaining lines join a small file before them: a loud Pod may fill a thousand files a day, and a search opens each. */
+/**
+ * Rewrites a file with only the given runs. If the previous file is small, the two are merged, because a noisy Pod may
+ * fill a thousand files a day and a search opens each one.
+ */
 function* keepOnly(
   sources: readonly number[],
   { file, before }: { file: StoredFile; before: StoredFile | undefined },
   { limits, grams, log }: ShrinkOptions,
 ): Generator<void> {
-  // A file expires with its last line, so only files of one period are joined.
+  // A file expires with its last line, so only files of the same period are merged.
   const periodOf = ({ atMs }: StoredFile): number => Math.floor(atMs / (limits.ageMsMax / FILES));
   const isSmall = before !== undefined && before.bytes < limits.bytesMax / FILES / 2;
   const joined = isSmall && periodOf(before) === periodOf(file) ? before : undefined;

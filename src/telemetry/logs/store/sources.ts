@@ -1,13 +1,13 @@
-/** The runs of containers, as the files of the history list them. Each file begins with a copy of the runs that continue. */
+/** The container runs, as the history files list them. Each file starts with a copy of the runs that continue. */
 import type { ContainerRun, Line, Micros } from '../line.ts';
 import type { Segment } from './segment.ts';
 
-/** A run of a container, with the facts that are known about it. */
+/** A container run with its metadata. */
 export interface Run extends ContainerRun {
   /** The labels of the Pod. */
   labels: Record<string, string>;
   begunUs?: Micros;
-  /** The note how the run before had ended. */
+  /** A description of how the previous run ended. */
   note?: string;
 }
 
@@ -16,9 +16,9 @@ export interface Source extends Run {
   readonly id: number;
   /** The number of the next line. */
   next: number;
-  /** The number of the first line in the file that is written now. */
+  /** The number of the run's first line in the current file. */
   begun: number;
-  /** The position where reading of the log continues, in the form of its follower. */
+  /** The position at which reading of the log resumes, in the format of its follower. */
   position: string | undefined;
   /** True when no more lines are expected. */
   isGone: boolean;
@@ -27,7 +27,7 @@ export interface Source extends Run {
   loose: { lines: number; chars: number };
 }
 
-/** Reads all runs of a file. Each counts as gone until its log is found again. */
+/** Reads all runs of a file. Each is marked `isGone` until its log is discovered again. */
 export function sourcesIn(segment: Segment): Source[] {
   const rows = segment
     .sql(
@@ -78,7 +78,7 @@ export function copySources(from: Segment, to: Segment, ids: ReadonlySet<number>
     for (const row of from.sql('SELECT * FROM pods').all()) if (pods.has(row['id'] ?? null)) insert(to, 'pods', row);
     for (const row of sources) insert(to, 'sources', row);
     for (const row of from.sql('SELECT * FROM sent').all())
-      // The row without a run tells that the destination is known.
+      // The row with source 0 marks the destination as already known.
       if (row['source'] === 0 || ids.has(Number(row['source']))) insert(to, 'sent', row);
   });
 }
@@ -90,7 +90,7 @@ function insert(into: Segment, table: string, row: Record<string, unknown>): voi
     .run(...(Object.values(row) as (string | number | null)[]));
 }
 
-/** Reads the start and the note from a row of `sources`. */
+/** Reads the start time and the note from a row of `sources`. */
 export const begunOf = (row: Record<string, unknown>): Pick<Run, 'begunUs' | 'note'> => ({
   ...(row['began_us'] === null ? {} : { begunUs: Number(row['began_us']) }),
   ...(typeof row['note'] === 'string' ? { note: row['note'] } : {}),

@@ -1,4 +1,6 @@
-/** Who takes the space of the history, and whose lines must go when it is full. */
+/**
+ * Determines which namespaces and Pods use the space of the log history, and whose lines are deleted when it is full.
+ */
 import { fairShare } from '#src/telemetry/fair-share.ts';
 import type { Segment } from './segment.ts';
 
@@ -10,14 +12,17 @@ export interface RunUsage {
   bytes: number;
 }
 
-/** A namespace, or only its Pod that has most of the namespace's bytes. */
+/** A consumer above its fair share: a namespace, or only the Pod that has most of the namespace's bytes. */
 export interface HeavyUser {
   namespace: string;
   pod: string | undefined;
   bytes: number;
 }
 
-/** The runs that have lines in a file. They share its size, indexes included, in proportion to their lines' bytes. */
+/**
+ * Returns the space used by each run in a file. The file's size, including indexes, is divided in proportion to the
+ * bytes of their lines.
+ */
 export function usageOf(segment: Segment): RunUsage[] {
   const rows = segment
     .sql(
@@ -35,7 +40,7 @@ export function usageOf(segment: Segment): RunUsage[] {
   }));
 }
 
-/** The users above their fair share of `budget`, the largest first. */
+/** Returns the consumers above their fair share of `budget`, largest first. */
 export function heavyUsers(runs: readonly RunUsage[], budget: number): HeavyUser[] {
   const namespaces = Map.groupBy(runs, ({ namespace }) => namespace);
   const share = fairShare(namespaces.values().map(bytesOf), budget);

@@ -5,13 +5,13 @@ import type { Segment } from './segment.ts';
 import type { Grams } from './match.ts';
 import type { Source } from './sources.ts';
 
-/** The number of new lines at which a run gets a block. */
+/** The number of new lines at which a run's lines are compressed into a block. */
 const BLOCK_LINES = 500;
 const BLOCK_CHARS = 48 * 1024;
 
 export const isEnough = ({ lines, chars }: Source['loose']): boolean => lines >= BLOCK_LINES || chars >= BLOCK_CHARS;
 
-/** Writes the pending lines of a run: as rows, or together with the rows before as blocks when there are enough. */
+/** Writes the pending lines of a run as rows or, if there are enough, as blocks together with the earlier rows. */
 export function writeLines(segment: Segment, grams: Grams, source: Source): void {
   const { id, pending, loose } = source;
   if (!isEnough(loose)) {

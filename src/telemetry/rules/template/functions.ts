@@ -1,5 +1,5 @@
 /**
- * The functions that the texts of alerts may use.
+ * The functions that alert templates may use.
  * Sources: Prometheus 3, template/template.go; text/template of Go 1.25.
  */
 import { timeOf } from '#src/base/go-template/times.ts';
@@ -41,7 +41,7 @@ function reduced(value: number, base: number, units: readonly string[]): string 
   return digits(rest) + unit;
 }
 
-/** Writes numbers for users. Source: Prometheus 3, template/template.go. */
+/** Formats a number with an SI prefix. Source: Prometheus 3, template/template.go. */
 function humanize(value: number): string {
   if (value === 0 || !Number.isFinite(value)) return digits(value);
   return Math.abs(value) >= 1 ? reduced(value, 1000, LARGE) : enlarged(value);
@@ -145,7 +145,7 @@ export const FUNCTIONS: Functions = { ...PROMETHEUS, ...GO };
 export const linkTo = (expression: string, tab: 0 | 1): string =>
   `/graph?g0.expr=${queryEscaped(expression)}&g0.tab=${tab}`;
 
-/** Leaves only the first part of a host's name, and its port. An address stays whole. */
+/** Strips the domain from a host name, and keeps the port. An IP address is left unchanged. */
 function withoutDomain(text: string): string {
   const [, host = text, port = ''] = /^([^:[\]]*)(:[^:]*)?$/.exec(text) ?? [];
   return host.includes(':') || host.startsWith('[') || /^\d+(\.\d+){3}$/.test(host)
