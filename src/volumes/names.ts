@@ -1,16 +1,16 @@
 /**
- * How users name a replicated volume: by its claim, or by its id. Several volumes can name one claim: those that restores have saved, and
- * one that was retained while its claim was created again. Pure.
+ * Resolves the names by which users refer to a replicated volume: its claim or its id. Several volumes can have the
+ * same claim, such as volumes saved by restores, or one that was retained while its claim was recreated. Pure.
  */
 import { Fault } from '#src/base/fault.ts';
 
 interface Named {
   id: string;
-  /** `namespace/name`. */
+  /** The PersistentVolumeClaim, as `namespace/name`. */
   claim?: string | undefined;
 }
 
-/** Faults: VOLUME_UNKNOWN, also if the name is ambiguous. */
+/** Finds a volume by id or claim. Faults: VOLUME_UNKNOWN, also if the name is ambiguous. */
 export function volumeNamed<T extends Named>(name: string, all: readonly T[]): T {
   const found = all.filter(({ id, claim }) => id === name || claim === name);
   if (found.length === 1) return found[0]!;

@@ -1,111 +1,135 @@
 /** The cluster's record of a replicated volume: which node may write, and which copies are in sync. Imports nothing. */
 
-/** Stored under /kontiki/volumes/ID. Each change is conditional on the revision that it was based on. */
+/**
+ * The record of one volume, stored under /kontiki/volumes/ID. Each change is conditional on the revision that it was
+ * based on.
+ */
 export interface VolumeRecord {
-  /** pvc-UID, also the CSI volume id. */
+  /** The volume id, `pvc-UID`, which is also the CSI volume id. */
   id: string;
-  /** Size of the device; only grows. */
+  /** The size of the device in bytes, which can only grow. */
   bytes: number;
-  /** Copies, 1 to 3. */
+  /** The desired number of copies, from 1 to 3. */
   wanted: number;
-  /** +1 with each new writer, also on the same node. */
+  /** The writer generation. It is incremented for each new writer, even on the same node. */
   generation: number;
   /** The node that may write, if any. */
   writer?: string;
-  /** The writer works for the cluster, for example to snapshot an unused volume. A Pod's node may replace it at any time. */
+  /**
+   * True if the writer is only temporary and does work for the cluster, such as snapshotting an unused volume. A Pod's
+   * node may replace it at any time.
+   */
   isLent?: boolean;
   copies: VolumeCopy[];
-  /** Pods on several nodes use it at once, through the writer's file system (src/volumes/shared/shares.ts). */
+  /**
+   * True if Pods on several nodes use the volume at once, through the writer's file system
+   * (src/volumes/shared/shares.ts).
+   */
   shared?: boolean;
   /**
-   * A Pod may have written to it, so copies without data mean data loss, not a new volume. Absent for a new volume, and never
-   * cleared.
+   * True if a Pod may have written to the volume, so that empty copies mean data loss rather than a new volume. It is
+   * absent for a new volume, and never cleared.
    */
   formatted?: boolean;
-  /** The source from which it must still be filled before any Pod gets it. Without a volume, a caller supplies the content. */
+  /**
+   * The source from which the volume must still be filled before any Pod gets it. If it names no volume, a caller
+   * supplies the content.
+   */
   source?: { volume?: string; snapshot?: string };
   snapshots: VolumeSnapshot[];
-  /** Its claim is gone. It is removed with its last snapshot. */
+  /** True if the volume's claim was deleted. The volume is removed together with its last snapshot. */
   isDeleted?: boolean;
   /** The cluster in which the record was last compared with the copies. Absent in records of earlier releases. */
   cluster?: string;
-  /** Absent if the volume has never continued from an older state. */
+  /** The volume's lineage. Absent if the volume has never continued from an older state. */
   lineage?: Lineage;
-  /** Copies that were set aside, and that their nodes are to delete. */
+  /** The set-aside copies that their nodes must delete. */
   discarded?: { node: string; name: string }[];
-  /** The record was made from copies that a restored cluster did not know. */
+  /** True if the record was created from copies that a restored cluster had no record of. */
   isFound?: boolean;
-  /** Counts the requests of `kontiki volume verify`. */
+  /** The number of `kontiki volume verify` requests so far. */
   verifyRequest?: number;
-  /** The answer to the last of them that was carried out. */
+  /** The result of the last verify request that was carried out. */
   verified?: Verified;
-  /** Copies that count as in sync were found to differ. It stays until a comparison of all regions finds no difference. */
+  /**
+   * Set when copies that count as in sync were found to differ. It remains until a comparison of all regions finds no
+   * difference.
+   */
   mismatch?: Mismatch;
-  /** Not stored: of the state that was read. */
+  /** The store revision at which this record was read. It is not part of the stored value. */
   revision?: number;
 }
 
 export interface Verified {
   request: number;
-  /** The copies that were compared. */
+  /** The nodes whose copies were compared. */
   nodes: string[];
-  /** Regions of 1 MiB that were compared, and those that some copy could not read. */
+  /** The number of 1 MiB regions that were compared. `unreadable` counts those that some copy could not read. */
   regions: number;
   unreadable: number;
-  /** Regions that one copy could not read, and got from another. Absent if there were none. */
+  /** The number of regions that one copy could not read and fetched from another. Absent if there were none. */
   repaired?: number;
 }
 
 export interface Mismatch {
-  /** The copies that were compared. */
+  /** The nodes whose copies were compared. */
   nodes: string[];
-  /** Regions of 1 MiB that are known to differ. */
+  /** The number of 1 MiB regions that are known to differ. */
   regions: number;
-  /** Of three copies, the one that differs in all these regions while the other two agree. */
+  /** With three copies, the node whose copy differs in all these regions while the other two agree. */
   odd?: string;
 }
 
-/** Which history a volume has (records/lineage.ts). */
+/** The history of a volume, as a sequence of epochs (records/lineage.ts). */
 export interface Lineage {
   epoch: string;
   /** The last generation before this epoch. */
   generation: number;
-  /** The oldest first, each with the mark up to which its writes are part of this history. */
+  /** The earlier epochs, oldest first, each with the mark up to which its writes are part of this history. */
   earlier: { epoch: string; even: number }[];
 }
 
-/** The content of a volume at one moment. Messages between nodes and the folders of copies call it `cut`. */
+/**
+ * The content of a volume at one point in time. Messages between nodes and the folders of copies call a snapshot a
+ * `cut`.
+ */
 export interface VolumeSnapshot {
   id: string;
-  /** ISO 8601. */
+  /** The time of the snapshot, in ISO 8601. */
   at: string;
-  /** Size of the volume then. */
+  /** The size of the volume when the snapshot was taken. */
   bytes: number;
-  /** The nodes whose copies have it; absent while it is being taken, empty if it is lost. Other copies fetch it from them. */
+  /**
+   * The nodes whose copies have the snapshot, and from which other copies fetch it. Absent while it is being taken, and
+   * empty if it is lost.
+   */
   nodes?: string[];
-  /** All writes with an older mark are in it. */
+  /** The snapshot's mark. It contains all writes with an older mark. */
   mark?: number;
 }
 
 export interface VolumeCopy {
   node: string;
-  /** `whole` means in sync: the copy has every acknowledged write. While there is a writer, only the writer changes this. */
+  /**
+   * `whole` means in sync: the copy has every acknowledged write. While there is a writer, only the writer changes this
+   * state.
+   */
   state: 'whole' | 'behind';
   /**
-   * A copy that is behind had this `even` mark, and may differ in all later writes. Absent or 1: nothing is known of its files, and
-   * all of them are compared.
+   * The `even` mark that this copy had when it fell behind. It may differ in all later writes. If absent or 1, nothing
+   * is known about its files, and they are compared in full.
    */
   since?: number;
   /**
-   * The volume continued from this `even` mark while the copy did not answer. If the copy turns out to be newer, the others had been
-   * rolled back.
+   * The `even` mark from which the volume continued while this copy was unreachable. If the copy turns out to be newer,
+   * the other copies had been rolled back.
    */
   continuedFrom?: number;
-  /** The copy is newer than the volume. Its node is to set it aside if it still has this `even` mark. */
+  /** Set if the copy is newer than the volume. Its node must set it aside if it still has this `even` mark. */
   setAsideAt?: number;
-  /** Its node found the files of this in-sync copy missing, and it cannot be marked as behind yet. */
+  /** True if the node found the files of this in-sync copy missing, but the copy cannot be marked as behind yet. */
   isEmpty?: boolean;
-  /** The name of the set-aside copy that its node is to put in its place. */
+  /** The name of a set-aside copy that the node must use in place of its current one. */
   from?: string;
 }
 
@@ -119,7 +143,10 @@ export const awaitsVerification = ({
   verified,
 }: Pick<VolumeRecord, 'verifyRequest' | 'verified'>): boolean => verifyRequest > (verified?.request ?? 0);
 
-/** The difference between copies. One that was added since may have been filled from either side, so it is among them. */
+/**
+ * Returns the recorded mismatch for the current copies. A copy that was added since may have been filled from either
+ * side, so it is included.
+ */
 export function mismatchOf({ mismatch, copies }: Pick<VolumeRecord, 'mismatch' | 'copies'>): Mismatch | undefined {
   if (mismatch === undefined || copies.length < 2) return undefined;
   const { regions, odd } = mismatch;
@@ -127,13 +154,13 @@ export function mismatchOf({ mismatch, copies }: Pick<VolumeRecord, 'mismatch' |
   return { nodes, regions, ...(odd !== undefined && nodes.join() === mismatch.nodes.join() && { odd }) };
 }
 
-/** Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */
+/** Whether a snapshot belongs to a backup. Backups name their snapshots `backup-MS` (src/backups/volumes.ts). */
 export const isForBackup = (snapshot: string): boolean => snapshot.startsWith('backup-');
 
-/** The snapshot from which a volume is cloned. It is deleted when the clone is filled. */
+/** Returns the name of the temporary snapshot from which a volume is cloned. It is deleted when the clone is filled. */
 export const cloneName = (volume: string): string => `clone-${volume}`;
 
-/** The snapshots that every copy gets: those of users, unless they are still being taken or lost. */
+/** Returns the snapshots that every copy must have: users' snapshots, unless they are still being taken or are lost. */
 export const snapshotsToKeep = ({ snapshots }: VolumeRecord): VolumeSnapshot[] =>
   snapshots.filter(({ id, nodes = [] }) => nodes.length > 0 && !isForBackup(id) && !id.startsWith(cloneName('')));
 
@@ -143,14 +170,14 @@ export interface VolumeView extends Pick<
 > {
   /** The progress of `kontiki volume verify`. */
   verifying?: VerifyProgress;
-  /** `namespace/name`; absent: no claim uses it. */
+  /** The claim as `namespace/name`. Absent if no claim uses the volume. */
   claim?: string;
   writer?: string;
   snapshots?: number;
-  /** Its claim was deleted, and its snapshots are still wanted. */
+  /** True if the volume's claim was deleted but its snapshots are still needed. */
   isDeleted?: boolean;
   isFound?: boolean;
-  /** The node of the writer answers, and does not serve the volume. */
+  /** True if the writer's node responds but does not serve the volume. */
   isUnmounted?: boolean;
   copies: CopyView[];
   setAside?: SetAsideView[];
@@ -158,11 +185,11 @@ export interface VolumeView extends Pick<
   undecided?: string[];
   /** Snapshots that no copy has any more. */
   lostSnapshots?: string[];
-  /** What the loss of a node would cost. */
+  /** A user-facing description of what the loss of a node would cost. */
   loss: string;
 }
 
-/** In regions of 1 MiB. */
+/** The progress of a verification, in regions of 1 MiB. */
 export interface VerifyProgress {
   done: number;
   total: number;
@@ -172,17 +199,17 @@ export interface CopyView {
   node: string;
   state: 'whole' | 'behind';
   isThere: boolean;
-  /** What a copy that is behind still lacks, as reported by the writer. */
+  /** The amount of data that a copy that is behind still lacks, as reported by the writer. */
   missingMiB?: number;
-  /** Its files are gone. */
+  /** True if the copy's files are missing. */
   isEmpty?: boolean;
-  /** The record calls it in sync, but its node has not confirmed that. */
+  /** True if the record lists the copy as in sync, but its node has not confirmed that. */
   isUnconfirmed?: boolean;
-  /** Why its node cannot open it. */
+  /** The reason why the node cannot open the copy. */
   trouble?: string;
-  /** Snapshots that no other copy on a node that answers has. */
+  /** The snapshots that no other copy on a reachable node has. */
   lastSnapshots?: string[];
-  /** The number of snapshots that it still has to fetch, and the progress so far. */
+  /** The number of snapshots that the copy still has to fetch. `receivedMiB` is the progress so far. */
   missingSnapshots?: number;
   receivedMiB?: number;
 }
@@ -191,7 +218,7 @@ export interface CopyView {
 export interface SetAsideView {
   node: string;
   name: string;
-  /** ISO 8601: its last write. */
+  /** The time of the copy's last write, in ISO 8601. */
   writtenAt: string;
   usedBytes: number;
 }

@@ -1,6 +1,7 @@
 /**
- * Authorizes agents to open volumes on this node: those that an agent writes or has a copy of, and those attached to it. The
- * local records answer the first two; for the last the cluster is asked, and the agent's messages are queued meanwhile.
+ * Authorizes agents to open volumes on this node. An agent may open a volume that it writes, that it has a copy of, or
+ * that is attached to it. The local records decide the first two cases. For the last, the cluster is queried, and the
+ * agent's messages are queued meanwhile.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -8,14 +9,17 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
-/** A permission is rechecked after this time. It holds until the cluster denies it, so Pods keep running without a leader. */
+/**
+ * The interval at which a permission is rechecked. It stays valid until the cluster denies it, so Pods keep running
+ * without a leader.
+ */
 const FRESH_MS = 30_000;
 const RETRY_MS = 1000;
-/** Queued messages are refused if the cluster has not answered after this time. Their senders retry. */
+/** How long to wait for the cluster's decision before queued messages are rejected. Their senders retry. */
 const DECIDE_MS = 60_000;
 /**
- * Per agent: the limit of pending volumes, and of queued messages for each. A sender says hello and then waits, so an honest
- * one has few.
+ * The per-agent limits on volumes awaiting a decision, and on queued messages for each. A sender sends `hello` and then
+ * waits, so a well-behaved one has few.
  */
 const VOLUMES_MAX = 256;
 const MESSAGES_MAX = 16;
@@ -26,7 +30,7 @@ export interface Message {
 }
 
 interface Agent {
-  /** When each volume was last asked about. */
+  /** The allowed volumes, each with the time of its last permission check. */
   allowed: Map<string, number>;
   waiting: Map<string, Message[]>;
 }
@@ -50,14 +54,14 @@ export class AgentAccess {
     this.#problems = of.problems;
   }
 
-  /** Messages for one volume keep their order. */
+  /** Delivers, queues or rejects a message from an agent. Messages for one volume keep their order. */
   take(node: string, id: string, message: Message): void {
     let agent = this.#agents.get(node);
     if (agent === undefined) this.#agents.set(node, (agent = { allowed: new Map(), waiting: new Map() }));
     const waiting = agent.waiting.get(id);
     const record = this.#recordOf(id);
     if (waiting !== undefined) {
-      // The newest ones are those of the newest link.
+      // The oldest message is dropped, because the newest ones belong to the newest link.
       if (waiting.push(message) > MESSAGES_MAX) waiting.shift()!.refuse();
     } else if ((record !== undefined && hostsVolume(record, node)) || this.#isAllowed(node, id, agent))
       message.deliver();
@@ -80,7 +84,7 @@ export class AgentAccess {
     allowed.set(id, this.#clock.monotonicMs());
     this.#ask(node, id).then(
       (isAllowed) => isAllowed || allowed.delete(id),
-      () => undefined, // The permission holds until the cluster answers.
+      () => undefined, // The permission stays valid until the cluster responds.
     );
     return true;
   }

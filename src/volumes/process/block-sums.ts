@@ -1,8 +1,11 @@
 /**
- * Checksums of one copy's blocks, in the file `sums` beside its data. A region gets them when writes to it have stopped, so
- * writes cost nothing extra: its mark identifies the content they belong to, and any later write changes the mark
- * (replication/core.ts). From then on each read is verified, and a scrub rereads all regions in turn. Damaged data is fetched
- * from another copy.
+ * Checksums for the blocks of one volume copy, stored in the file `sums` next to its data.
+ *
+ * A region gets checksums only after writes to it have stopped, so writes cost nothing extra. Checksums are valid only
+ * for the mark that is stored with them. The mark identifies the region's content, and any later write changes it
+ * (replication/core.ts), so outdated checksums are ignored rather than reported as damage. Once a region has checksums,
+ * every read of it is verified, and a scrub rereads all regions in turn. Damaged data is fetched from another copy.
+ * Without this, a disk that silently corrupts a block would return it to the Pod as valid data.
  *
  * For each region: the mark (f64), a CRC-32 for each block of 4 KiB, and a CRC-32 of all that. Little endian.
  */
@@ -45,10 +48,10 @@ export class BlockSums {
       try {
         if (this.#file.readSync(entry, region * ENTRY_BYTES) < ENTRY_BYTES) return false;
       } catch {
-        // A bad sector here must not end the process. The scrub computes the checksums again.
+        // A bad sector in this file must not crash the process. The scrub computes the checksums again.
         return false;
       }
-      // A power cut may have torn it.
+      // A power cut may have torn the entry.
       if (entry.readUInt32LE(OWN_SUM_AT) !== crc32(entry.subarray(0, OWN_SUM_AT))) return false;
       this.#known = region;
     }
@@ -60,7 +63,9 @@ export class BlockSums {
     return this.has(region, mark) ? Buffer.from(this.#entry.subarray(SUMS_AT, OWN_SUM_AT)) : undefined;
   }
 
-  /** False if a block differs from what was written. `marks` are those of all regions. */
+  /**
+   * Verifies data against its checksums, and returns false if a block differs. `marks` holds the marks of all regions.
+   */
   isRight(at: number, data: Uint8Array, marks: Float64Array): boolean {
     let region = -1;
     let hasSums = false;
@@ -81,7 +86,9 @@ export class BlockSums {
     return true;
   }
 
-  /** `data` is the entire region, which must not have been written meanwhile. */
+  /**
+   * Stores the checksums of a region. `data` is the entire region, which must not have been written since it was read.
+   */
   set(region: number, mark: number, data: Uint8Array): void {
     const entry = this.#entry.fill(0);
     this.#known = -1;
@@ -106,8 +113,9 @@ export function crcsOf(data: Uint8Array): Buffer {
 }
 
 /**
- * A hash for each COMPARED_BLOCK_BYTES. It decides what a resync may skip, which a CRC must not: all pages that end with their own
- * CRC-32, as those of some databases do, have the same one.
+ * Returns a SHA-256-based hash for each COMPARED_BLOCK_BYTES of data. These hashes decide what a resync may skip. A CRC
+ * must not be used for that, because all pages that end with their own CRC-32, as some databases write them, have the
+ * same CRC.
  */
 export function hashesOf(data: Uint8Array): Buffer {
   const hashes: Buffer[] = [];

@@ -12,30 +12,30 @@ import type { SnapshotAbout } from './snapshot-files.ts';
 import type { VolumesProcess } from './process.ts';
 import type { ServedVolume } from './served-volume.ts';
 
-/** Asked with one of them. The result of `make` is a VolumeSnapshot. */
+/** A request about a volume's content, with exactly one operation set. The result of `make` is a VolumeSnapshot. */
 export interface ContentQuestion {
-  /** Returns the record, once this process and its node are connected. */
+  /** Returns the volume's record, once this process and its node are connected. */
   look?: { volume: string };
   make?: { volume: string; name: string };
-  /** `since`: only what differs from this older snapshot. */
+  /** Reads a snapshot. With `since`, only the differences from that older snapshot are returned. */
   read?: { volume: string; name: string; since?: string };
   /** The given data becomes the content of a new volume. */
   fill?: { volume: string };
   /** Fills a new volume from the source that its record names. */
   copy?: { volume: string };
-  /** Set if another process forwarded the request, which is then answered locally. */
+  /** Set if another process forwarded the request, which must then be handled locally. */
   isPassedOn?: boolean;
   /** The volume that will be filled from this snapshot. */
   into?: string;
 }
 
-/** The most writes in flight while a volume is filled. */
+/** The maximum number of writes in flight while a volume is filled. */
 const WRITES_MAX = 8;
 const FLUSH_BYTES = 32 * REGION_BYTES;
 const PAGE_BYTES = 4096;
 const SNAPSHOTS_MAX = 256;
 
-/** `agent`: the name of the node that asks, if it is an agent. */
+/** Returns the handler for content requests. `agent` is the name of the requesting node, if it is an agent. */
 export const answerFor = (process: VolumesProcess, agent: string | undefined): Answerer =>
   async function* (asked: ContentQuestion, given) {
     if (agent !== undefined) await refuseAgent(process, agent, asked);
@@ -47,7 +47,10 @@ export const answerFor = (process: VolumesProcess, agent: string | undefined): A
     throw new Fault('VOLUME_QUESTION', `unknown request: ${Object.keys(asked).join(', ')}`, 'elsewhere');
   };
 
-/** An agent reads the snapshots of volumes that it hosts. It gets others only to fill a volume, and only while no server can do that. */
+/**
+ * Rejects content requests that an agent may not make. An agent may read the snapshots of volumes that it hosts. It
+ * gets others only to fill a volume, and only while no server can do that.
+ */
 async function refuseAgent(process: VolumesProcess, agent: string, asked: ContentQuestion): Promise<void> {
   const { look, make: making, read: reading, into } = asked;
   const isRead = reading !== undefined && look === undefined && making === undefined;
@@ -113,7 +116,7 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
     return { ...now, snapshots: [...now.snapshots, snapshot] };
   });
   const known = findIn(record, name);
-  // Taking it again would reuse the name for different content.
+  // The snapshot is lost, and taking it again would reuse its name for different content.
   if (known?.nodes?.length === 0) throw lostSnapshot(id, name);
   if (known?.nodes !== undefined) return known;
   try {
@@ -126,7 +129,7 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
     if (nodes.length === 0) throw new Fault('VOLUME_CUT', `no copy of ${id} could keep the snapshot`, 'later');
     const made: VolumeSnapshot = { id: name, at, bytes: record.bytes, nodes, mark };
     await process.change(id, (now) => {
-      // The next writer may have taken it again, and told its caller.
+      // A newer writer may have taken the snapshot again, and already reported success to its caller.
       if (now.generation !== served.generation)
         throw new Fault('VOLUME_CUT', `another writer has the volume ${id} by now`, 'later');
       return { ...now, snapshots: [...others(now), made] };
@@ -176,9 +179,14 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
 }
 
 /**
- * The record marks the volume as unfilled until the end, so an interrupted attempt is repeated. An earlier attempt may still be running,
- * here or on another node. So each checks and changes that mark only while it is the writer: otherwise it could clear a volume that a Pod
- * has by now, or declare one filled that the other is just clearing.
+ * Fills a new volume with content. The record marks the volume as unfilled (it has `source`) until the very end, so an
+ * interrupted attempt is repeated.
+ *
+ * An earlier attempt may still be running, here or on another node. The invariant is that a volume is cleared, and
+ * marked as filled, only by its current writer while the record calls it unfilled. So each attempt checks the record
+ * again after it has become the writer, and commits only if its generation is still the newest. Otherwise a delayed
+ * attempt could clear a volume that a Pod is already using, or declare a volume filled that another attempt is just
+ * clearing.
  */
 async function fill(process: VolumesProcess, volume: string, content: AsyncIterable<Piece>): Promise<object> {
   const unfilled = async (): Promise<VolumeRecord> => {
@@ -192,7 +200,8 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
     // An earlier attempt may have left data where this content has none.
     if (served.generation > 1) await clear(served, size);
     const bytes = await writeAll(served, content);
-    // Once the volume is filled, nothing says any more that this snapshot was taken for it.
+    // Drop the temporary clone snapshot first. Once the volume is filled, no record shows that the snapshot was taken
+    // for it.
     if (from?.volume !== undefined && from.snapshot === undefined) await drop(process, from.volume, cloneName(volume));
     await process.change(volume, ({ source: _filled, ...record }) => {
       if (record.generation !== served.generation)
@@ -204,7 +213,7 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
   });
 }
 
-/** Returns the number of bytes, once they are flushed. */
+/** Writes all content to the volume, and returns the number of bytes once they are flushed. */
 async function writeAll(served: ServedVolume, content: AsyncIterable<Piece>): Promise<number> {
   let bytes = 0;
   let flushed = 0;
@@ -219,7 +228,7 @@ async function writeAll(served: ServedVolume, content: AsyncIterable<Piece>): Pr
       void write.then(() => writing.delete(write));
       bytes += part.length;
       if (writing.size >= WRITES_MAX) await Promise.race(writing);
-      // A write is acknowledged before the copies have it.
+      // Flush periodically, because a write is acknowledged before the copies have it.
       if (bytes - flushed < FLUSH_BYTES) continue;
       flushed = bytes;
       await served.flush();
@@ -247,7 +256,7 @@ function check({ offset, bytes }: Piece, volume: string): void {
   throw new Fault('VOLUME_PIECE', `${volume} is filled in parts of ${PAGE_BYTES} bytes, and gets ${where}`, 'never');
 }
 
-/** Fills a volume with the content that its record names: a snapshot, or another volume as it is. */
+/** Fills a volume from the source that its record names: a snapshot, or the current content of another volume. */
 export async function copy(process: VolumesProcess, volume: string): Promise<object> {
   const { source } = await process.newest(volume);
   if (source === undefined) return {};
@@ -260,7 +269,7 @@ export async function copy(process: VolumesProcess, volume: string): Promise<obj
   return {};
 }
 
-/** Copies delete the snapshots that the record no longer names. */
+/** Removes a snapshot from the record. The copies then delete their files for it. */
 export async function drop(process: VolumesProcess, volume: string, name: string): Promise<void> {
   await process
     .change(volume, (now) => findIn(now, name) && { ...now, snapshots: now.snapshots.filter(({ id }) => id !== name) })

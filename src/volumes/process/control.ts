@@ -1,7 +1,10 @@
 /**
- * The control socket to the node: a Unix socket with one JSON object per line in both directions. The process outlives its
- * node, so the node connects, and the newest connection wins. A node first sends `hello`, then `records`: all volumes that
- * concern it. They must come from a linearizable read, since copies of volumes that are missing there are deleted.
+ * The control socket between the volume process and its node: a Unix socket with one JSON object per line in both
+ * directions. The process outlives its node, so the node connects, and the newest connection wins.
+ *
+ * A node first sends `hello`, then `records`, which lists all volumes that concern it. That list must come from a
+ * linearizable read. The process deletes the copies of volumes that are missing from it, so a list from an outdated
+ * state, which lacks a recently created volume, would put that volume's data at risk.
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -15,20 +18,20 @@ const LINE_CHARS_MAX = 16 * 1024 * 1024;
 /** The timeout for the node's response. */
 const ANSWER_MS = 30_000;
 
-/** From the node. */
+/** A message from the node to the volume process. */
 export interface FromNode {
   hello?: { node: string; incarnation?: string; tls: Certificates; listen: number };
   records?: VolumeRecord[];
-  /** With `records`: the id of the cluster. Servers of earlier releases do not name it. */
+  /** The id of the cluster, sent with `records`. Servers of earlier releases omit it. */
   cluster?: string;
-  /** `HOST:PORT` of the processes of other nodes. */
+  /** The `HOST:PORT` of the volume processes of other nodes, keyed by node name. */
   peers?: Record<string, string>;
   /**
-   * Hands all volumes to another program without interruption, after an upgrade: its path and first arguments, as in
-   * `[execPath, main]`.
+   * Requests a handover of all volumes to another program without interruption, after an upgrade. `program` is its path
+   * and first arguments, as in `[execPath, main]`.
    */
   succeed?: { program: string[] };
-  /** The cluster has no volumes any more. */
+  /** Tells the process to exit, because the cluster has no volumes any more. */
   end?: true;
   /** The node's liveness check. The response lists this process's problems. */
   ping?: true;
@@ -37,7 +40,10 @@ export interface FromNode {
   error?: string;
 }
 
-/** Each returns the current record, except `remove`. A change based on a stale revision is refused. */
+/**
+ * A request from the volume process to its node. Each returns the current record, except `remove`. A change based on a
+ * stale revision is rejected.
+ */
 export type Question =
   | { change: { id: string; revision: number; to: VolumeRecord } }
   | {
@@ -51,9 +57,9 @@ export type Question =
       };
     }
   | { remove: string }
-  /** A volume may be asked for on a node that has no copy of it. */
+  /** Requests a volume's record. A volume may be needed on a node that has no copy of it. */
   | { record: string }
-  /** Answered with `{ isAllowed }`. */
+  /** Checks an agent's permission. The response is `{ isAllowed }`. */
   | { mayOpen: AgentRight };
 
 export type VolumeState = CopyState;
@@ -94,7 +100,7 @@ export class Control {
     this.#socket?.write(lineOf(message));
   }
 
-  /** Faults: VOLUME_NODE_AWAY, VOLUME_REFUSED. */
+  /** Sends a request to the node and waits for the response. Faults: VOLUME_NODE_AWAY, VOLUME_REFUSED. */
   async ask(question: Question): Promise<unknown> {
     const socket = this.#socket;
     if (socket === undefined)
@@ -130,7 +136,7 @@ export class Control {
     });
   }
 
-  /** Requests are answered only on the connection that they were sent on. */
+  /** Fails all pending requests, because a response can arrive only on the connection that its request was sent on. */
   #failPending(): void {
     this.#pending.rejectAll(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }

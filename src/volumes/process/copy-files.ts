@@ -23,14 +23,14 @@ const ZEROS = Buffer.alloc(REGION_BYTES);
 const SHORT_READ_BYTES = 256 * 1024;
 const SHORT_WRITE_BYTES = 64 * 1024;
 /**
- * Two consecutive calls slower than this waited for the disk, so the next ones run in other threads. A single slow call may
- * only have waited for a core, and threads would make that worse.
+ * Two consecutive calls slower than this are assumed to have waited for the disk, so the next ones run in other
+ * threads. A single slow call may only have waited for a CPU core, and threads would make that worse.
  */
 const SLOW_MS = 1;
 const SLOW_CALLS = 32;
 /**
- * The same for syncs of at most this many bytes: a fast disk finishes one before another thread would start. The fastest
- * recent sync decides.
+ * Syncs of up to SHORT_SYNC_BYTES also run synchronously if the fastest recent sync took less than this. A fast disk
+ * finishes one before another thread would start.
  */
 const SHORT_SYNC_MS = 0.5;
 const SHORT_SYNC_BYTES = 256 * 1024;
@@ -45,7 +45,7 @@ const MARK_BYTES = 8;
 const spare: ArrayBufferLike[] = [];
 const SPARE_BYTES_MAX = REGION_BYTES;
 let spareBytes = 0;
-/** The buffers that may be reused; other responses are slices of data from a link. */
+/** The buffers that may be reused. Other responses are slices of data received on a link. */
 const readBuffers = new WeakSet<ArrayBufferLike>();
 
 function memoryFor(length: number): Buffer {
@@ -86,7 +86,7 @@ export class CopyFiles<Head extends object = object> {
   readonly #durable: OpenFile;
   /** Regions that are being zero-filled, with the writes that wait for them. */
   readonly #preparing = new Map<number, (() => void)[]>();
-  /** How many more calls run in other threads. */
+  /** The number of upcoming calls that still run in other threads. */
   #slow = 0;
   #wasSlow = false;
   /** How long the last syncs took, and the bytes that were written since. */
@@ -108,7 +108,7 @@ export class CopyFiles<Head extends object = object> {
     this.#sequence = stored?.sequence ?? 0;
   }
 
-  /** Creates the files if they are missing. Faults: VOLUME_DAMAGED. */
+  /** Opens the files of a copy, creating them if they are missing. Faults: VOLUME_DAMAGED. */
   static async open<Head extends object>(
     { disk, clock }: Storage,
     folder: string,
@@ -127,8 +127,10 @@ export class CopyFiles<Head extends object = object> {
       });
       await disk.rename(`${marks}.new`, marks);
     } else if ((await disk.stat(data)).bytes < bytes) await disk.truncate(data, bytes);
-    // The directory entries must survive a power cut too, or the copy would be mistaken for a new one. An earlier process may have
-    // created or moved the files, and ended before it had synced them.
+    // The directory entries must be durable before the copy is used. Otherwise a power cut could remove the names of
+    // files whose data was synced, and the copy would then be mistaken for a new, empty one. The directories are synced
+    // on every open, not only after creation, because an earlier process may have created or moved the files and exited
+    // before it had synced them.
     for (const path of [folder, dirname(folder), dirname(dirname(folder))]) await disk.syncFolder(path);
     const stored = content === undefined ? undefined : storedIn<Head>(content, folder);
     const files = {
@@ -139,7 +141,10 @@ export class CopyFiles<Head extends object = object> {
     return new CopyFiles({ disk, clock, folder }, files, stored);
   }
 
-  /** Undefined if there are no files, or new ones. Faults: VOLUME_DAMAGED. */
+  /**
+   * Reads the header of a copy that is not open. Returns undefined if the files are missing or new. Faults:
+   * VOLUME_DAMAGED.
+   */
   static async headIn<Head extends object>(disk: VolumeDisk, folder: string): Promise<Head | undefined> {
     const content = await contentOf(disk, folder);
     return content && storedIn<Head>(content, folder)?.head;
@@ -149,7 +154,7 @@ export class CopyFiles<Head extends object = object> {
     const data = memoryFor(length);
     if (this.#isShort(length, SHORT_READ_BYTES)) {
       const count = this.#timed(() => this.#data.readSync(data, at));
-      // The missing part is read again below, which also reports the error.
+      // After a short read, the read is repeated below, which also reports any error.
       if (count === length) {
         finished({ data });
         return;
@@ -157,7 +162,7 @@ export class CopyFiles<Head extends object = object> {
     }
     this.#data.read(data, at, (error, count) => {
       if (error !== null) finished({ error: 'failed' });
-      // Past the end of a file that is about to grow.
+      // A short read means that the range is past the end of a file that is about to grow.
       else finished({ data: count < length ? data.fill(0, count) : data });
     });
   }
@@ -172,7 +177,7 @@ export class CopyFiles<Head extends object = object> {
       }
     }
     this.#unsyncedBytes += data.length;
-    // A copy that is being filled must not take more space than its source.
+    // An all-zero region becomes a hole, so that a copy that is being filled takes no more space than its source.
     if (data.length === REGION_BYTES && ZEROS.equals(data) && this.#data.punchHole(at, data.length)) {
       finished({});
       return;
@@ -180,7 +185,7 @@ export class CopyFiles<Head extends object = object> {
     this.#writeShort(this.#data, data, at, finished);
   }
 
-  /** Frees the space of complete blocks. */
+  /** Zeroes a range, and frees the space of the complete blocks in it. */
   zero(at: number, length: number, finished: Finished): void {
     if (this.#data.punchHole(at, length)) {
       finished({});
@@ -236,7 +241,7 @@ export class CopyFiles<Head extends object = object> {
     });
   }
 
-  /** Resolves when all earlier writes are durable. */
+  /** Calls `finished` when all earlier writes are durable. */
   sync(finished: Finished): void {
     const bytes = this.#unsyncedBytes;
     this.#unsyncedBytes = 0;
@@ -263,7 +268,14 @@ export class CopyFiles<Head extends object = object> {
     ended(null);
   }
 
-  /** Resolves when it is durable. */
+  /**
+   * Writes the header and the given region marks, and calls `finished` when both are durable.
+   *
+   * The header alternates between two slots, each with a sequence number and a CRC, and a reader uses the valid slot
+   * with the higher number. Only one slot may be written at a time, and the header must fit into its slot. A power cut
+   * can then tear only the slot being written, and the other still holds the previous header. If two writes overlapped,
+   * a power cut could tear both, and the copy would have to be rebuilt.
+   */
   note(head: Head, marks: readonly (readonly [region: number, mark: number])[], finished: Finished): void {
     assert(!this.#isNoting, 'invariant: one slot of the header is written at a time');
     this.#isNoting = true;
@@ -297,7 +309,7 @@ export class CopyFiles<Head extends object = object> {
     if ((await this.disk.stat(path)).bytes < bytes) await this.disk.truncate(path, bytes);
   }
 
-  /** The size of the data, and its disk usage. `isGone`: the open file was deleted or replaced. */
+  /** Returns the size of the data and its disk usage. `isGone` is true if the open file was deleted or replaced. */
   async measure(): Promise<{ bytes: number; usedBytes: number; isGone: boolean }> {
     const { bytes, usedBytes, identity } = await this.#data.stat();
     const named = await unlessMissing(this.disk.stat(join(this.folder, 'data')));
@@ -340,7 +352,10 @@ function writeAll(file: OpenFile, data: Uint8Array, at: number, finished: Finish
   });
 }
 
-/** Reads `marks`. Without the data file, the marks would vouch for zeros. */
+/**
+ * Reads `marks`. Returns undefined if the data file is missing, because the marks would then make zeros pass as valid
+ * data.
+ */
 async function contentOf(disk: VolumeDisk, folder: string): Promise<Buffer | undefined> {
   if (!disk.exists(join(folder, 'data'))) return undefined;
   return await disk.readFile(join(folder, 'marks')).catch((error: SystemError) => {

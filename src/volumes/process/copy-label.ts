@@ -1,4 +1,7 @@
-/** The JSON file `label` beside a copy's data: which volume and which history the bytes belong to (../records/lineage.ts). */
+/**
+ * The JSON file `label` next to a copy's data, which records the volume and the lineage that the data belongs to
+ * (../records/lineage.ts).
+ */
 import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { Lineage, VolumeRecord } from '#src/volumes/record.ts';
@@ -14,12 +17,14 @@ export interface CopyLabel {
   shared?: boolean | undefined;
 }
 
-/** Undefined: the record is of an earlier release, and names no cluster yet. */
+/**
+ * Builds the label for a record. Returns undefined if the record is from an earlier release and names no cluster yet.
+ */
 export function labelOf({ id, cluster, lineage, shared }: VolumeRecord): CopyLabel | undefined {
   return cluster === undefined ? undefined : { volume: id, cluster, lineage, shared };
 }
 
-/** Undefined: the copy is new, or of an earlier release. */
+/** Reads a copy's label. Returns undefined if the copy is new or from an earlier release. */
 export async function readLabel(disk: VolumeDisk, folder: string): Promise<CopyLabel | undefined> {
   try {
     return JSON.parse((await disk.readFile(join(folder, 'label'))).toString()) as CopyLabel;
@@ -29,7 +34,7 @@ export async function readLabel(disk: VolumeDisk, folder: string): Promise<CopyL
   }
 }
 
-/** Resolves when it is durable. */
+/** Writes a copy's label atomically, and resolves when it is durable. */
 export async function writeLabel(disk: VolumeDisk, folder: string, label: CopyLabel): Promise<void> {
   await disk.writeFile(join(folder, 'label.new'), JSON.stringify(label), { flush: true });
   await disk.rename(join(folder, 'label.new'), join(folder, 'label'));
@@ -46,7 +51,7 @@ export function factsFrom(
   return { bytes, generation, even, floor, ...(isMoved === true && { isMoved }), cluster, lineage, shared, cuts };
 }
 
-/** Of a copy that is not open. Faults: VOLUME_DAMAGED, and those of the disk. */
+/** Reads the metadata of a copy that is not open. Faults: VOLUME_DAMAGED, and disk errors. */
 export async function factsIn(disk: VolumeDisk, folder: string): Promise<CopyFacts> {
   const head = await CopyFiles.headIn<CopyHead>(disk, folder);
   const bytes = head === undefined ? 0 : (await disk.stat(join(folder, 'data'))).bytes;

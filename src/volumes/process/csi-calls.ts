@@ -1,4 +1,7 @@
-/** The answers of the CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x). csi.ts serves them. */
+/**
+ * The call handlers of the CSI driver `replicated.kontiki` (github.com/container-storage-interface/spec, 1.x). csi.ts
+ * serves them.
+ */
 import { Fault, isFault } from '#src/base/fault.ts';
 import { FILE_SYSTEMS } from './device.ts';
 import { XFS_BYTES_MIN } from './formats.ts';
@@ -9,19 +12,22 @@ import { copy, drop, lostSnapshot, snapshot } from './content.ts';
 import type { VolumesProcess } from './process.ts';
 
 export const DRIVER = 'replicated.kontiki';
-/** Names the preferred node for the first copy, which is the Pod's. Volumes can be used on all nodes. */
+/**
+ * The topology key that names the preferred node for the first copy, which is the Pod's node. Volumes can be used on
+ * all nodes.
+ */
 export const TOPOLOGY_KEY = `topology.${DRIVER}/node`;
 export const VERSION = '1.0.0';
 /** The StorageClass parameter for the number of copies. */
 const COPIES = 'copies';
 const COPIES_DEFAULT = 2;
 const COPIES_MAX = 3;
-/** Enough for a file system and its journal. */
+/** The minimum volume size, enough for a file system and its journal. */
 const BYTES_MIN = 16 * REGION_BYTES;
 const BYTES_DEFAULT = 1024 * REGION_BYTES;
 const PUBLISH_READONLY = 'ro';
 
-/** csi.v1.VolumeCapability.AccessMode.Mode: on several nodes at once. */
+/** The values of csi.v1.VolumeCapability.AccessMode.Mode that allow use on several nodes at once. */
 const MULTI_NODE = [3, 4, 5];
 
 interface Capability {
@@ -55,7 +61,7 @@ const refuse = (message: string): never => {
 
 const isMultiNode = (capability: Capability | null): boolean => MULTI_NODE.includes(capability?.accessMode?.mode ?? 0);
 
-/** '': a block device. */
+/** Returns the file system type that a capability requests, or '' for a block device. */
 function typeOf(capability: Capability | null): string {
   const isShared = isMultiNode(capability);
   if (capability?.block) {
@@ -68,7 +74,10 @@ function typeOf(capability: Capability | null): string {
   return type;
 }
 
-/** Existing volumes keep the options that their class once had; only new ones are refused. */
+/**
+ * Rejects unsupported mount options for new volumes only. Existing volumes keep the options that their StorageClass
+ * once had.
+ */
 function checkOptions(capability: Capability): void {
   const unknown = capability.mount?.mountFlags.find((option) => !MOUNT_OPTIONS.includes(option));
   if (unknown !== undefined && isMultiNode(capability))
@@ -86,7 +95,7 @@ function copiesOf(parameters: Record<string, string>): number {
   return copies;
 }
 
-/** `least` is the size of the volume's source. */
+/** Returns the size for a new volume. `least` is the size of the volume's source. */
 function bytesOf(range: CsiRequest['capacityRange'], least = 0): number {
   if (range?.requiredBytes && range.requiredBytes < least)
     refuse(`a volume of ${range.requiredBytes} bytes cannot begin with the content of one that has ${least}`);
@@ -102,7 +111,7 @@ function bytesOf(range: CsiRequest['capacityRange'], least = 0): number {
 const AT = '@';
 const snapshotId = (volume: string, { id }: VolumeSnapshot): string => volume + AT + id;
 
-/** The volume and the name of a snapshot. */
+/** Splits a CSI snapshot id into the volume id and the snapshot name. */
 const partsOf = (id: string): [volume: string, name: string] => {
   const at = id.indexOf(AT);
   return at < 0 ? ['', ''] : [id.slice(0, at), id.slice(at + 1)];
@@ -142,7 +151,7 @@ async function sourceOf(
     : { from: { volume, snapshot: name }, bytes: taken.bytes };
 }
 
-/** Volumes that a process is filling. A repeated call waits for the same work. */
+/** The running fill operations, keyed by volume. A repeated call waits for the same operation. */
 type Filling = Map<string, Promise<object>>;
 
 async function filled(volumes: VolumesProcess, filling: Filling, id: string): Promise<void> {
@@ -151,7 +160,7 @@ async function filled(volumes: VolumesProcess, filling: Filling, id: string): Pr
   await work;
 }
 
-/** By service and method. */
+/** The CSI call handlers, keyed by service and method. */
 export type CsiCalls = Record<string, Record<string, (request: CsiRequest) => Promise<object>>>;
 
 export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()): CsiCalls => ({
@@ -189,7 +198,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
     async DeleteVolume({ volumeId }) {
       const record = await found(volumes, volumeId);
       if (record === undefined) return {};
-      // It was meant to be a clone, which is no longer needed.
+      // The volume is an unfinished clone, so its temporary snapshot on the source is no longer needed.
       if (record.source?.volume !== undefined) await drop(volumes, record.source.volume, cloneName(volumeId));
       // Users' snapshots stay until they are deleted. A backup's snapshot is needed only for the next backup.
       const kept = ({ snapshots }: VolumeRecord): VolumeSnapshot[] => snapshots.filter(({ id }) => !isForBackup(id));
@@ -225,7 +234,7 @@ export const csiCalls = (volumes: VolumesProcess, filling: Filling = new Map()):
       return {};
     },
     async ControllerUnpublishVolume({ volumeId, nodeId }) {
-      // Its copies then refuse that node, if it should still be there.
+      // After the release, the volume's copies reject that node if it is still running.
       await volumes.release(volumeId, nodeId);
       return {};
     },

@@ -26,7 +26,7 @@ const CODES: Record<string, status> = {
   VOLUME_BUSY: status.ABORTED,
 };
 
-/** `directory` is the kubelet's. Returns a function that stops the server. */
+/** Starts the CSI server. `directory` is the kubelet's directory. Returns a function that stops the server. */
 export async function serveCsi(volumes: VolumesProcess, directory: string): Promise<() => Promise<void>> {
   const endpoint = join(directory, 'plugins', DRIVER, 'csi.sock');
   const registration = join(directory, 'plugins_registry', `${DRIVER}-reg.sock`);

@@ -11,9 +11,12 @@ import { NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
 import { FORMATS } from './formats.ts';
 import { FILE_NAME } from './fuse.ts';
 
-/** Enough to make, check or grow a file system. */
+/** The timeout of a command, enough to create, check or grow a file system. */
 const COMMAND_MS = 60_000;
-/** Scanning a large file system is slow, and killing resize2fs halfway leaves it damaged. */
+/**
+ * The timeout for checking and resizing. Scanning a large file system is slow, and killing resize2fs halfway leaves it
+ * damaged.
+ */
 const FILE_SYSTEM_MS = 6 * 3_600_000;
 const RELEASE_MS = 3000;
 const RELEASE_POLL_MS = 50;
@@ -30,7 +33,7 @@ export interface MountPoint {
   type: string;
 }
 
-/** In order of their mounting. */
+/** Lists the mount points in the order in which they were mounted. */
 export function mountPoints(): MountPoint[] {
   return readFileSync('/proc/self/mountinfo', 'utf8')
     .trimEnd()
@@ -42,7 +45,7 @@ export function mountPoints(): MountPoint[] {
     });
 }
 
-/** A message that says what this machine lacks; undefined if nothing. */
+/** Returns a message about what this host lacks for replicated volumes, or undefined if nothing is missing. */
 export function missingHere(): string | undefined {
   if (process.platform !== 'linux') return 'replicated volumes need Linux';
   if (process.getuid?.() !== 0) return 'replicated volumes need root';
@@ -55,8 +58,8 @@ export function missingHere(): string | undefined {
 }
 
 /**
- * Returns the program's output. `allowed` lists exit codes that are not failures. Faults: VOLUME_COMMAND with its error
- * output.
+ * Runs a program and returns its output. `allowed` lists the exit codes that are not failures. Faults: VOLUME_COMMAND
+ * with the program's error output.
  */
 export async function command(
   program: string,
@@ -112,13 +115,13 @@ export async function mountFuse(descriptor: number, folder: string, ...more: str
   if (code !== 0) throw new Fault('VOLUME_COMMAND', `FUSE cannot be mounted at ${folder}: ${said.trim()}`, 'later');
 }
 
-/** The device of the file that is served in this folder. */
+/** Attaches a loop device to the file that is served in this folder, and returns the device. */
 export async function attach(folder: string): Promise<string> {
   // Direct I/O, since the file system on the device already has a cache.
   return (await command('losetup', ['--find', '--show', '--direct-io=on', join(folder, FILE_NAME)])).trim();
 }
 
-/** Loop devices on files below this folder. */
+/** Lists the loop devices that are backed by files below this folder. */
 export function devicesBelow(folder: string): { device: string; file: string; number: string }[] {
   const found = [];
   for (const name of readdirSync('/sys/block')) {
@@ -128,7 +131,7 @@ export function devicesBelow(folder: string): { device: string; file: string; nu
       const number = readFileSync(`/sys/block/${name}/dev`, 'utf8').trim();
       if (file.startsWith(`${folder}/`)) found.push({ device: `/dev/${name}`, file, number });
     } catch {
-      // It is not in use.
+      // This loop device is not in use.
     }
   }
   return found;
@@ -142,7 +145,7 @@ export async function format(device: string, type: string): Promise<void> {
 
 const EXT4_MAGIC = 0xef53;
 
-/** The size of an ext4 file system by its superblock (linux/fs/ext4/ext4.h), which lies in the first block. */
+/** Reads the size of an ext4 file system from its superblock (linux/fs/ext4/ext4.h), which is in the first block. */
 const ext4Bytes = (first: Buffer): number =>
   (first.readUInt32LE(1024 + 4) + first.readUInt32LE(1024 + 0x150) * 2 ** 32) *
   2 ** (10 + first.readUInt32LE(1024 + 24));
@@ -152,7 +155,8 @@ const ext4Bytes = (first: Buffer): number =>
  * block.
  */
 export async function growUnmounted(device: string, type: string, first: Buffer, bytes: number): Promise<void> {
-  // e2fsck would take the missing part for damage, and write that into the superblock.
+  // If the device is smaller than the file system, e2fsck would treat the missing part as damage and record that in the
+  // superblock.
   if (type === 'ext4' && first.readUInt16LE(1024 + 0x38) === EXT4_MAGIC && ext4Bytes(first) > bytes)
     throw new Fault(
       'VOLUME_SMALL',
@@ -166,9 +170,10 @@ export async function growUnmounted(device: string, type: string, first: Buffer,
 
 export async function mountDevice(device: string, type: string, path: string, flags: readonly string[]): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o750 });
-  // 1: it has repaired something.
+  // Exit code 1 means that e2fsck repaired something.
   if (type === 'ext4') await command('e2fsck', ['-p', device], [0, 1], FILE_SYSTEM_MS);
-  // A clone has the id of its source, which XFS would refuse to mount beside it. For ext4 see formats.ts.
+  // A clone has the UUID of its source, and XFS refuses to mount both without `nouuid`. For the ext4 option see
+  // formats.ts.
   const options = [...flags, ...(type === 'xfs' ? ['nouuid'] : ['noinit_itable'])];
   await command('mount', ['-t', type, ...(options.length > 0 ? ['-o', options.join(',')] : []), device, path]);
   // XFS grows only while it is mounted.
@@ -185,7 +190,7 @@ export async function grow(
   // The loop device takes the file size that the kernel last cached.
   await stat(join(folder, FILE_NAME));
   await command('losetup', ['-c', device]);
-  // resize2fs would find nothing to do, and report success.
+  // Verify that the device grew. Otherwise resize2fs would find nothing to do, and report success.
   const has = SECTOR_BYTES * Number(await readFile(`/sys/block/${basename(device)}/size`, 'utf8'));
   if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
@@ -198,7 +203,7 @@ export async function grow(
   if (mounted?.type === 'xfs') await command('xfs_growfs', [mounted.path]);
 }
 
-/** Writes what the kernel has cached for a device, or for the file system that is mounted at `path`. */
+/** Flushes the kernel's cache for a device, or for the file system that is mounted at `path`. */
 export async function syncDevice(of: { device: string } | { path: string }): Promise<void> {
   await command('sync', 'device' in of ? [of.device] : ['-f', of.path]);
 }
@@ -209,8 +214,9 @@ export async function trim(path: string): Promise<void> {
 }
 
 /**
- * Undoes `mountFuse` and `attach` once the device is unused. Containers without mount propagation that started while it was
- * mounted still have the file system. They lose it, or no other node could use the volume until they exit.
+ * Undoes `mountFuse` and `attach` once the device is unused. Containers without mount propagation that started while
+ * the volume was mounted still hold its file system. It is taken from them, because otherwise no other node could use
+ * the volume until they exit.
  */
 export async function detach(folder: string): Promise<void> {
   for (const { device } of devicesBelow(folder)) await detachLoop(device);
@@ -220,7 +226,10 @@ export async function detach(folder: string): Promise<void> {
   });
 }
 
-/** A device that was busy at an earlier attempt detaches itself when its last user closes it, which may be just now. */
+/**
+ * Detaches a loop device, tolerating one that is already gone. A device that was busy at an earlier attempt detaches
+ * itself when its last user closes it, which may be just now.
+ */
 async function detachLoop(device: string): Promise<void> {
   await command('losetup', ['-d', device]).catch((error: unknown) => {
     if (!messageOf(error).includes('No such device or address')) throw error;
@@ -230,8 +239,8 @@ async function detachLoop(device: string): Promise<void> {
 const isBusy = (error: unknown): boolean => messageOf(error).includes('busy');
 
 /**
- * The kernel releases a device, and so its file, shortly after its last user; the same goes for what a killed process had
- * open.
+ * Unmounts a path, retrying while it is busy. The kernel releases a device and its file only shortly after the last
+ * user closes it, or after a killed process that had it open exits.
  */
 export async function unmountUnused(path: string): Promise<void> {
   for (const untilMs = performance.now() + RELEASE_MS; ;)
@@ -257,7 +266,10 @@ async function abort({ device }: MountPoint): Promise<void> {
   await writeFile(join(CONNECTIONS, device.split(':')[1]!, 'abort'), '1').catch(() => undefined);
 }
 
-/** Removes what is left of FUSE files in this folder: connections, mounts of their file systems, loop devices, folders. */
+/**
+ * Removes the leftovers of FUSE files in this folder: connections, mounts of their file systems, loop devices and
+ * folders.
+ */
 export async function cleanUp(folder: string): Promise<string[]> {
   const isOurs = ({ path }: MountPoint): boolean => path === folder || path.startsWith(`${folder}/`);
   const files = mountPoints().filter((point) => point.type === 'fuse' && isOurs(point));

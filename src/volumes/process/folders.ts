@@ -4,8 +4,9 @@ import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /**
- * Undefined if the path does not exist. Any other error is thrown, since callers delete or overwrite what they consider
- * missing.
+ * Returns undefined if the path does not exist. Only ENOENT means that, and any other error is rethrown. Callers delete
+ * or overwrite what they consider missing, so treating an I/O error as a missing file would make a good copy count as
+ * empty.
  */
 export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
   try {
@@ -17,7 +18,7 @@ export async function unlessMissing<T>(work: Promise<T>): Promise<T | undefined>
   }
 }
 
-/** Undefined if the files are damaged. A transient error is thrown. */
+/** Returns undefined if the files are damaged. A transient error is rethrown. */
 export async function unlessDamaged<T>(work: Promise<T>): Promise<T | undefined> {
   try {
     return await work;
@@ -31,13 +32,13 @@ export const namesIn = async (disk: VolumeDisk, folder: string): Promise<string[
   (await unlessMissing(disk.list(folder))) ?? [];
 
 /**
- * `proof` is the file that marks the folder as complete. It is deleted first, so an interrupted deletion leaves nothing that
- * looks complete.
+ * Deletes a folder. `proof` is the file that marks the folder as complete. It is deleted first, so that an interrupted
+ * deletion leaves nothing that looks complete.
  */
 export async function deleteFolder(disk: VolumeDisk, folder: string, proof: string): Promise<void> {
   await unlessMissing(disk.remove(join(folder, proof)).then(() => disk.syncFolder(folder)));
   await disk.remove(folder);
 }
 
-/** The folder of a copy is complete when it has `marks` (copy-files.ts). */
+/** Deletes the folder of a copy, starting with `marks`, which marks it as complete (copy-files.ts). */
 export const deleteCopy = (disk: VolumeDisk, folder: string): Promise<void> => deleteFolder(disk, folder, 'marks');

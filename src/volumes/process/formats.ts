@@ -1,17 +1,20 @@
 /**
- * Makes the file system of a new volume. Its features are fixed here, not taken from the machine's defaults: after a failover the volume
- * is mounted on any other node, whose programs and kernel may be older.
+ * Creates the file system of a new volume. Its features are fixed here rather than taken from the host's defaults,
+ * because after a failover the volume may be mounted on any other node, whose programs and kernel may be older.
  */
 import { isFault } from '#src/base/fault.ts';
 
-/** `none` clears the defaults of /etc/mke2fs.conf. All of these are known since e2fsprogs 1.43 and Linux 3.18. */
+/**
+ * The ext4 features, all supported since e2fsprogs 1.43 and Linux 3.18. They are passed after `none`, which clears the
+ * defaults of /etc/mke2fs.conf.
+ */
 export const EXT4_FEATURES = [
   ...['has_journal', 'ext_attr', 'resize_inode', 'dir_index', 'filetype', 'extent', '64bit', 'flex_bg'],
   ...['sparse_super', 'large_file', 'huge_file', 'dir_nlink', 'extra_isize', 'metadata_csum'],
 ];
 const EXT4 = ['-q', '-F', '-b', '4096', '-I', '256', '-m', '0', '-O', ['none', ...EXT4_FEATURES].join(',')];
 
-/** mkfs.xfs refuses less since xfsprogs 5.19. */
+/** The minimum size of an XFS volume. mkfs.xfs has refused smaller ones since xfsprogs 5.19. */
 export const XFS_BYTES_MIN = 300 * 1024 * 1024;
 /** `sb_inprogress` of struct xfs_dsb (linux/fs/xfs/libxfs/xfs_format.h). */
 const XFS_IN_PROGRESS_AT = 126;
@@ -24,7 +27,8 @@ export const FORMATS: Record<string, (device: string, run: Run) => Promise<unkno
     const make = (options: string): Promise<unknown> =>
       run('mkfs.ext4', [...EXT4, '-E', `nodiscard,${options}`, device]);
     await make('assume_storage_prezeroed=1').catch(async (error: unknown) => {
-      // Before e2fsprogs 1.47. The mount option noinit_itable then keeps the kernel from writing the zeros.
+      // e2fsprogs before 1.47 lacks that option. The mount option noinit_itable then keeps the kernel from writing the
+      // zeros.
       if (!isFault(error, 'VOLUME_COMMAND') || !error.message.includes('Bad option')) throw error;
       await make('lazy_itable_init=1,lazy_journal_init=1');
     });
@@ -33,8 +37,8 @@ export const FORMATS: Record<string, (device: string, run: Run) => Promise<unkno
 };
 
 /**
- * Whether a format was interrupted, by the first block. mke2fs writes that block last, so it is still blank; mkfs.xfs writes it first,
- * with a flag that it clears at its end.
+ * Detects an interrupted format from the first block. mke2fs writes that block last, so it is still blank. mkfs.xfs
+ * writes it first, with a flag that it clears when it finishes.
  */
 export const isHalfFormatted = (first: Uint8Array, type: string): boolean =>
   type === 'xfs' && Buffer.from(first.subarray(0, 4)).toString('latin1') === 'XFSB' && first[XFS_IN_PROGRESS_AT] === 1;

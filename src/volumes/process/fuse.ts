@@ -9,21 +9,21 @@ import { messageOf } from '#src/base/fault.ts';
 
 export const ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;
 
-/** The largest request, and so the memory that each write in flight may take. */
+/** The maximum size of a write request, and therefore the memory that each write in flight may take. */
 const WRITE_BYTES_MAX = 256 * 1024;
 const PAGE_BYTES = 4096;
 const BUFFER_BYTES = WRITE_BYTES_MAX + PAGE_BYTES;
 /** Requests are read consecutively into blocks of this size. A block is reused when none of its requests is needed any more. */
 const BLOCK_BYTES = 1024 * 1024;
 const SPARE_MAX = 1;
-/** Requests that the kernel sends without waiting for answers. */
+/** The maximum number of requests that the kernel sends without waiting for responses. */
 const BACKGROUND_MAX = 64;
 
 const PLACE_BYTES = 64;
 
 const IN_HEAD = 40;
 const OUT_HEAD = 16;
-/** Where the data of a write begins. */
+/** The offset of the data in a write request. */
 const WRITE_HEAD = IN_HEAD + 40;
 const ROOT = 1;
 const FILE = 2;
@@ -65,20 +65,20 @@ const INIT_FLAGS = 1 | 32 | (1 << 15) | (1 << 18) | (1 << 22);
 export interface FileRequests {
   write(request: number, at: number, data: Uint8Array): void;
   read(request: number, at: number, length: number): void;
-  /** These bytes read as zeros from now on. */
+  /** Discards a range, which reads as zeros from then on. */
   discard(request: number, at: number, length: number): void;
   flush(request: number): void;
 }
 
 interface Block {
   buffer: Buffer;
-  /** Where the next request goes. */
+  /** The offset at which the next request is stored. */
   at: number;
-  /** Writes in it that are still needed. */
+  /** The number of writes in this block whose data is still needed. */
   writes: number;
 }
 
-/** Of all volumes. */
+/** The free blocks, shared by all volumes. */
 const spare: Block[] = [];
 
 /** The buffers for requests. A write's data stays where it was read until it is freed. */
@@ -86,7 +86,7 @@ export class RequestMemory {
   #block: Block | undefined;
   readonly #lent = new Map<number, Block>();
 
-  /** Space for the next request, which may be a large one. */
+  /** Returns a buffer for the next request, large enough for any request. */
   place(): Buffer {
     let block = this.#block;
     if (block === undefined || block.at + BUFFER_BYTES > BLOCK_BYTES) {
@@ -96,7 +96,7 @@ export class RequestMemory {
     return block.buffer.subarray(block.at, block.at + BUFFER_BYTES);
   }
 
-  /** Reserves the last buffer for this write; the next one starts after it. */
+  /** Reserves the most recent buffer for this write. The next buffer starts after it. */
   lend(request: number, place: Buffer, length: number): void {
     const block = this.#block!;
     // Earlier writes may have been freed since the buffer was handed out, so `at` may be 0 again.
@@ -128,7 +128,7 @@ export async function pipeClass(): Promise<PipeClass> {
   return handle.constructor as PipeClass;
 }
 
-/** A descriptor that `mount` then binds to a folder. */
+/** Opens a FUSE descriptor, which `mount` then binds to a folder. */
 export const openFuse = (): number => openSync('/dev/fuse', constants.O_RDWR | constants.O_NONBLOCK);
 
 export class FuseFile {
@@ -159,7 +159,7 @@ export class FuseFile {
   get descriptor(): number {
     return this.#descriptor;
   }
-  /** Requests that are not answered yet. */
+  /** The number of requests that have no response yet. */
   get waiting(): number {
     return this.#waiting.size;
   }
@@ -185,7 +185,7 @@ export class FuseFile {
     };
     const socket = new Socket(options as unknown as ConstructorParameters<typeof Socket>[0]);
     this.#socket = socket;
-    // ENODEV: it was unmounted.
+    // The error is ENODEV, which means that the file was unmounted.
     socket.on('error', () => undefined);
     socket.on('close', () => {
       this.#isEnded = true;
@@ -205,7 +205,10 @@ export class FuseFile {
     this.#socket?.resume();
   }
 
-  /** Pending requests for this file fail at once, unless a successor also holds the descriptor. */
+  /**
+   * Closes the descriptor. Pending requests for this file fail at once, unless a successor process also holds the
+   * descriptor.
+   */
   close(): void {
     if (this.#socket === undefined && !this.#isEnded) closeSync(this.#descriptor);
     this.#isEnded = true;
@@ -224,7 +227,7 @@ export class FuseFile {
     }
   }
 
-  /** The data of this write is not needed any more. */
+  /** Releases the buffer of a write whose data is no longer needed. */
   free(request: number): void {
     this.#memory.free(request);
   }
@@ -247,7 +250,7 @@ export class FuseFile {
       if (data === undefined) writeSync(this.#descriptor, head);
       else writevSync(this.#descriptor, [head, data]);
     } catch (error) {
-      // ENOENT: the caller was interrupted. ENODEV, EPERM: it was unmounted.
+      // ENOENT means that the caller was interrupted. ENODEV and EPERM mean that the file was unmounted.
       if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
         process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
     }

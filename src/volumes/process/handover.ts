@@ -1,7 +1,11 @@
 /**
- * Hands the volumes to another program, as in an upgrade, with only a short pause. The successor is a child of this process,
- * since descriptors can only be inherited. It loads its modules first. Then this process answers the requests it has read,
- * releases the volumes and exits; new requests wait in the kernel meanwhile.
+ * Hands the volumes over to another program, as in an upgrade, with only a short pause.
+ *
+ * Each volume's FUSE descriptor must stay open throughout, because requests for its file fail as soon as no process
+ * holds it. Descriptors can only be inherited, so the successor is started as a child of this process. It first loads
+ * its modules and reports that it is ready. Only then does this process answer the requests that it has already read,
+ * release the volumes and exit. New requests wait in the kernel meanwhile. If the successor does not start, it is
+ * killed and this process continues to serve the volumes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,23 +14,26 @@ import type { InheritedFiles } from '#src/volumes/shared/shares.ts';
 
 /** The timeout for the successor to start, and for pending requests to be answered. */
 const READY_MS = 30_000;
-/** The descriptors of a successor: standard input, output and error, the channel to its predecessor, then those of volumes. */
+/**
+ * The first volume descriptor in a successor. It follows standard input, output and error, and the channel to the
+ * predecessor.
+ */
 const FIRST_DESCRIPTOR = 4;
 
-/** A volume that a successor finds mounted. */
+/** A mounted volume that a successor process inherits. */
 export interface Inherited {
   id: string;
-  /** Of its FUSE file. */
+  /** The descriptor of the volume's FUSE file. */
   descriptor: number;
-  /** Its loop device; '' for the files of a shared volume. */
+  /** The volume's loop device, or '' for the files of a shared volume. */
   device: string;
-  /** Of a shared volume. */
+  /** The inherited state of a shared volume's files. */
   files?: InheritedFiles;
 }
 
 /**
- * `letGo` is called when the successor is ready. Resolves when this process can exit. Faults: VOLUME_SUCCESSOR, with nothing
- * changed.
+ * Starts a successor and hands the volumes to it. `letGo` is called when the successor is ready. Resolves when this
+ * process can exit. Faults: VOLUME_SUCCESSOR, with nothing changed.
  */
 export async function handOver(
   program: readonly string[],
@@ -61,10 +68,10 @@ export async function handOver(
   child.unref();
 }
 
-/** What a predecessor leaves to this process; undefined if there is none. */
+/** Receives the volumes from the predecessor process. Returns undefined if there is no predecessor. */
 export async function inherit(): Promise<Inherited[] | undefined> {
   if (!process.connected) return undefined;
-  // The predecessor has cancelled the handover, and continues.
+  // Exit if the predecessor cancels the handover and keeps the volumes.
   const leave = (): never => process.exit(1);
   process.once('disconnect', leave);
   process.send?.('ready');

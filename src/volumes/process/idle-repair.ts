@@ -1,6 +1,6 @@
 /**
- * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with a copy becomes
- * the writer for that time. It yields to anyone who wants the volume meanwhile.
+ * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with a copy
+ * temporarily becomes the writer. It yields to any other caller that needs the volume meanwhile.
  */
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -10,14 +10,17 @@ import type { ServedVolume } from './served-volume.ts';
 
 /** The polling interval while a volume needs a writer. Otherwise nothing is polled. */
 const CHECK_MS = 5000;
-/** The node with the first in-sync copy starts. Each next one starts this many polls later, if none has. */
+/**
+ * The node with the first in-sync copy attempts the repair first. Each further node waits this many more polls, and
+ * starts only if no other has.
+ */
 const POLLS_PER_RANK = 3;
-/** The polls between two attempts, if a copy did not get in sync. */
+/** The number of polls between two attempts, if a copy did not get in sync. */
 const POLLS_BETWEEN_ATTEMPTS = 120;
 const POLL_MS = 250;
 /** An attempt is abandoned if the copies make no progress for this long. */
 const STALL_MS = 30_000;
-/** When the copies are first compared after the start of this process, and how often from then on. */
+/** The delay from process start to the first comparison of the copies, and the interval between later comparisons. */
 const FIRST_COMPARISON_MS = 10 * 60_000;
 const COMPARISON_MS = 24 * 60 * 60_000;
 
@@ -25,7 +28,7 @@ export interface IdleRepairOptions {
   clock: Clock;
   node: () => string;
   records: ReadonlyMap<string, VolumeRecord>;
-  /** Another caller is waiting for the volume. */
+  /** Whether another caller is waiting for the volume. */
   isWanted: (id: string) => boolean;
   lend: (id: string, work: (volume: ServedVolume) => Promise<void>) => Promise<void>;
   log: (message: string) => void;
@@ -38,15 +41,15 @@ const inSyncNodes = ({ copies }: VolumeRecord): string[] =>
 
 export class IdleRepair {
   readonly #options: IdleRepairOptions;
-  /** How often each volume was seen to need a writer; below 0 after an attempt. */
+  /** The number of polls at which each volume needed a writer. It is negative during the pause after an attempt. */
   #polls = new Map<string, number>();
   #isPolling = false;
-  /** One volume at a time. */
+  /** Whether a repair is running. Only one volume is repaired at a time. */
   #isRepairing = false;
   /** Volumes whose daily comparison is due. */
   #due = new Set<string>();
   #nextComparison: Timer | undefined;
-  /** By volume, the request of `kontiki volume verify` for which the last attempt was made. */
+  /** For each volume, the `kontiki volume verify` request that the last attempt was made for. */
   #attempted = new Map<string, number | undefined>();
 
   constructor(options: IdleRepairOptions) {
@@ -78,7 +81,7 @@ export class IdleRepair {
     return isUnused(record) && (lacksCopy(record) || awaitsVerification(record) || this.#due.has(record.id));
   }
 
-  /** A record has changed. */
+  /** Called when a volume record has changed. */
   learn(record: VolumeRecord): void {
     if (this.#isPolling || !this.#needsWriter(record)) return;
     this.#isPolling = true;
@@ -96,10 +99,10 @@ export class IdleRepair {
       this.learn(record);
       const { id, verifyRequest } = record;
       let polls = (before.get(id) ?? -1) + 1;
-      // A person waits for a new request, so it ends the pause after an attempt.
+      // A user is waiting on a new verify request, so it ends the pause after an attempt.
       if (verifyRequest !== this.#attempted.get(id)) polls = Math.max(0, polls);
       this.#polls.set(id, polls);
-      // The cluster lends no volume to an agent, so the nodes with the other copies try last.
+      // The cluster never makes an agent a temporary writer, so nodes whose copies are not in sync also try, but last.
       const rank = [...new Set([...inSyncNodes(record), ...record.copies.map((copy) => copy.node)])].indexOf(node());
       if (this.#isRepairing || rank === -1 || polls < rank * POLLS_PER_RANK) continue;
       this.#polls.set(id, -POLLS_BETWEEN_ATTEMPTS);
@@ -125,7 +128,7 @@ export class IdleRepair {
     }
   }
 
-  /** False if it gave up first. */
+  /** Waits until the repair is complete. Returns false if it gave up first. */
   async #untilDone(volume: ServedVolume): Promise<boolean> {
     const { clock, records, isWanted } = this.#options;
     let progress = '';

@@ -1,23 +1,27 @@
 /**
- * The messages of ../replication/messages.ts as bytes on a link: length of the rest (u32), kind (u8), flags (u8), length of the
- * volume's id (u16), the id, the numbers (f64 each), then the data. All little endian.
+ * The wire format of the messages in ../replication/messages.ts: length of the rest (u32), kind (u8), flags (u8),
+ * length of the volume's id (u16), the id, the numbers (f64 each), then the data. All little endian.
  *
- * A process ends the link on a kind that it does not know, and ignores flags that it does not know. So the kinds after `files` are
- * sent only after a `hello` with the flag `wantsProof` and its answer, and releases without them can share a volume with this one.
+ * A process closes the link on an unknown kind, but ignores unknown flags. The kinds after `files` are therefore sent
+ * only after a `hello` with the flag `wantsProof` has been answered, so that releases without those kinds can share a
+ * volume with this one.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { DiskError, FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 
-/** The marks of a volume of 8 TiB. */
+/** The maximum frame size, enough for the marks of a volume of 8 TiB. */
 const FRAME_BYTES_MAX = 64 * 1024 * 1024;
 const HEAD_BYTES = 8;
 
-/** The kind of messages whose content only src/volumes/shared knows. */
+/** The message type whose payload only src/volumes/shared interprets. */
 export const FILES = 'files';
 type FilesMessage = { type: typeof FILES; data: Uint8Array };
 export const isFiles = (message: AnyMessage): message is { type: string; data: Buffer } => message.type === FILES;
 
-/** Of the kinds of one type, a message has the last one whose numbers it all has. */
+/**
+ * A frame kind: a message type and its numeric fields. If a type has several kinds, a message uses the last one whose
+ * fields it all has.
+ */
 type Kind = readonly [type: string, ...numbers: string[]];
 const TO_COPY: readonly Kind[] = [
   ['hello', 'generation', 'session'],
@@ -43,7 +47,7 @@ const FROM_COPY: readonly Kind[] = [
   ['welcome', 'session', 'even', 'busyMs', 'acknowledged', 'flushGeneration', 'flushId', 'floor'],
 ];
 const ERRORS: readonly DiskError[] = ['full', 'damaged', 'failed'];
-/** The lowest two bits of the flags are the error. */
+/** The flag for a frame with data. The lowest two bits of the flags encode the error. */
 const HAS_DATA = 4;
 /** The other flags, by the type of the message. */
 const FLAGS: Record<string, readonly (readonly [name: string, bit: number])[] | undefined> = {

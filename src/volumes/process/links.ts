@@ -1,6 +1,7 @@
 /**
- * Links between the volume processes of nodes: TLS with the nodes' certificates on both sides. The side that writes a volume connects to
- * the nodes of its copies, and gets their answers over the same connection. One connection serves all volumes.
+ * Links between the volume processes of nodes, using mutual TLS with the nodes' certificates. The node that writes a
+ * volume connects to the nodes of its copies, and receives their responses over the same connection. One connection
+ * serves all volumes.
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -27,18 +28,24 @@ import {
 const RETRY_MS = 500;
 
 export interface LinkEvents {
-  /** For a copy on this node. */
+  /** Called with a writer's message for a volume copy on this node. */
   received(from: string, volume: string, message: ToCopy, answer: (message: FromCopy) => void, isAgent: boolean): void;
-  /** From a copy on another node. */
+  /** Called with a response from a volume copy on another node. */
   answered(node: string, volume: string, message: FromCopy): void;
   opened(node: string): void;
-  /** A content request from another process (content.ts). `agent` is its node, if that is an agent. */
+  /**
+   * Returns the handler for content requests from another process (content.ts). `agent` is the requesting node, if it
+   * is an agent.
+   */
   answererFor(agent: string | undefined): Answerer;
-  /** An incoming link has closed. */
+  /** Called when an incoming link has closed. */
   lost(node: string): void;
-  /** An outgoing link has closed. */
+  /** Called when an outgoing link has closed. */
   left(node: string): void;
-  /** A message about a shared volume's files: for its home here, or from its home there. */
+  /**
+   * Called with a request for the file server (home) of a shared volume on this node. `filesAnswered` receives the
+   * responses of remote file servers.
+   */
   asked(from: string, volume: string, data: Buffer, answer: (data: Uint8Array) => void, isAgent: boolean): void;
   filesAnswered(node: string, volume: string, data: Buffer): void;
   log(message: string): void;
@@ -67,7 +74,7 @@ export class Links {
   #wanted: ReadonlySet<string> = new Set();
   #retry: Timer | undefined;
   #isClosed = false;
-  /** Nodes with another message version, which has been logged. */
+  /** The nodes with a different message version that have already been logged. */
   readonly #others = new Set<string>();
 
   constructor({ clock, network }: { clock: Clock; network: VolumeNetwork }, events: LinkEvents) {
@@ -76,7 +83,7 @@ export class Links {
     this.#events = events;
   }
 
-  /** Returns the port at which other nodes find this one. */
+  /** Starts listening, and returns the port on which other nodes reach this one. */
   async listen(certificates: Certificates, port: number): Promise<number> {
     this.#certificates = certificates;
     if (this.#server === undefined)
@@ -89,7 +96,7 @@ export class Links {
     return this.#server.port;
   }
 
-  /** `HOST:PORT` by node. */
+  /** Sets the `HOST:PORT` of each node. */
   set addresses(addresses: Readonly<Record<string, string>>) {
     for (const [node, { socket }] of this.#outgoing)
       if (addresses[node] !== this.#addresses[node] && addresses[node] !== undefined) socket.close();
@@ -97,14 +104,14 @@ export class Links {
     this.#connectAll();
   }
 
-  /** Nodes to which links are kept open. */
+  /** Sets the nodes to which links are kept open. */
   set wanted(nodes: ReadonlySet<string>) {
     this.#wanted = nodes;
     for (const [node, { socket }] of this.#outgoing) if (!nodes.has(node)) socket.close();
     this.#connectAll();
   }
 
-  /** Other processes are connected: they may write to copies here. */
+  /** Whether other processes are connected, which may be writing to copies on this node. */
   get hasGuests(): boolean {
     return (this.#server?.connections ?? 0) > 0;
   }
@@ -113,14 +120,14 @@ export class Links {
     return this.#outgoing.get(node)?.isOpen === true;
   }
 
-  /** A message to a node without a link is dropped; `opened` later signals the new link. */
+  /** Sends a message to a copy. It is dropped if the node has no open link, and `opened` later signals the new link. */
   send(node: string, volume: string, message: ToCopy): void {
     const link = this.#outgoing.get(node);
     if (link?.isOpen === true)
       link.send(encodeToCopy(volume, message), message.type === 'write' && message.mayWait === true);
   }
 
-  /** Sends one request about content. Faults: VOLUME_LINK, and those of the other process. */
+  /** Sends one content request to another node. Faults: VOLUME_LINK, and those of the other process. */
   askContent(node: string, asked: object): AsyncGenerator<Piece, unknown, void> {
     const address = this.#addresses[node];
     if (address === undefined || this.#certificates === undefined)
@@ -128,7 +135,7 @@ export class Links {
     return this.#network.askContent({ node, address, certificates: this.#certificates }, asked);
   }
 
-  /** To the home of a shared volume. */
+  /** Sends a request to the file server (home) of a shared volume. */
   ask(node: string, volume: string, data: Uint8Array): void {
     const link = this.#outgoing.get(node);
     if (link?.isOpen === true) link.send(encodeToCopy(volume, { type: FILES, data }), false);
@@ -244,12 +251,12 @@ function createSender(socket: Connection, clock: Clock): Sender {
   let dueMs = 0;
   let hasTimer = false;
   const takeWaiting = (): Buffer => {
-    // The socket may read it later.
+    // The bytes are copied, because the socket may read them later.
     const bytes = Buffer.from(waiting.subarray(0, length));
     length = 0;
     return bytes;
   };
-  // Each message moves `dueMs`, which is cheaper than a new timer.
+  // Each message postpones `dueMs`, which is cheaper than creating a new timer.
   const sendWhenDue = (): void => {
     const leftMs = dueMs - clock.monotonicMs();
     hasTimer = length > 0 && leftMs > 0;

@@ -1,4 +1,4 @@
-/** The real machine of the volume process. */
+/** The Linux implementation of the host interface that the volume process uses. */
 import { closeSync } from 'node:fs';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';

@@ -1,4 +1,4 @@
-/** A copy of a volume on this node: performs on its files what replication/copy.ts decides. */
+/** A volume copy on this node. It performs on the copy's files the operations that replication/copy.ts decides on. */
 import { join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Copy, type CopyHead, type DiskWork } from '#src/volumes/replication/copy.ts';
@@ -13,7 +13,10 @@ import { markUnmarkedData } from './unmarked-data.ts';
 type Answer = (message: FromCopy) => void;
 type Result = Parameters<Copy['finished']>[1];
 
-/** How many regions one scrub step examines until it finds one to read. Of those with checksums it reads only a fraction. */
+/**
+ * The maximum number of regions that one scrub step examines to find one to read. Of the regions with checksums, it
+ * reads only a fraction.
+ */
 const SCRUB_REGIONS = 256;
 const CHECK_EVERY = 64;
 
@@ -30,7 +33,7 @@ export class LocalCopy {
   readonly #progress: ProgressFile;
   readonly #fileId: string;
   #nextCheck = 0;
-  /** How often the scrub has passed all regions. */
+  /** The number of the current scrub pass over all regions. */
   #passes = 1;
   #isPumping = false;
   #working = 0;
@@ -59,7 +62,7 @@ export class LocalCopy {
     });
   }
 
-  /** `incarnation`: that of the node's data directory. */
+  /** Opens a copy. `incarnation` is that of the node's data directory. */
   static async open(
     storage: Storage,
     { folder, bytes, incarnation }: { folder: string; bytes: number; incarnation: string },
@@ -101,7 +104,7 @@ export class LocalCopy {
     await this.files.grow(bytes);
   }
 
-  /** Resolves when all pending disk operations have finished. */
+  /** Closes the copy's files once all pending disk operations have finished. */
   async close(): Promise<void> {
     if (this.#working > 0) await new Promise<void>((resolve) => (this.#idle = resolve));
     await this.snapshots.close();
@@ -110,7 +113,7 @@ export class LocalCopy {
     await this.#progress.close();
   }
 
-  /** Damaged data is an error, and is never returned. */
+  /** Reads and verifies data. Damaged data yields an error, and is never returned. */
   #read({ at, length }: { at: number; length: number }, finished: (result: Result) => void): void {
     this.files.read(at, length, (result) => {
       const isRight = result.data === undefined || this.#sums.isRight(at, result.data, this.#copy.marks);
@@ -142,8 +145,8 @@ export class LocalCopy {
   }
 
   /**
-   * The next step of a slow scrub: verifies a region that has checksums, or computes them for one that has none. Returns true
-   * for the latter, since others may lack them too.
+   * Runs the next step of a slow scrub: verifies a region that has checksums, or computes them for one that has none.
+   * Returns true in the latter case, because other regions may lack them too.
    */
   check(): boolean {
     const { marks } = this.#copy;
@@ -154,7 +157,7 @@ export class LocalCopy {
       if (!this.#copy.isSettled(region)) continue;
       const mark = marks[region]!;
       const isKnown = this.#sums.has(region, mark);
-      // Each pass reads other regions, whatever their number is.
+      // Each pass verifies a different subset of the regions, regardless of their number.
       if (isKnown && (region + this.#passes) % CHECK_EVERY !== 0) continue;
       this.#working += 1;
       this.files.read(region * REGION_BYTES, REGION_BYTES, ({ data }) => {

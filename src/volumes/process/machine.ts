@@ -1,6 +1,7 @@
 /**
- * All that the volume process uses of its machine. The rest of this folder only decides, so the simulator runs it unchanged.
- * The real machine: linux.ts.
+ * The interfaces for everything that the volume process uses on its host. The rest of this folder only makes decisions,
+ * so the simulator runs it unchanged.
+ * The Linux implementation is in linux.ts.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
@@ -22,7 +23,7 @@ export interface Machine extends Storage {
   kernel: Kernel;
   pid: number;
   handOver: typeof handOver;
-  /** Shared volumes have FUSE mounts and processes of their own. */
+  /** Creates the manager of shared volumes, which have their own FUSE mounts and processes. */
   createShares(folder: string, host: SharesHost): SharedVolumes;
 }
 
@@ -47,10 +48,10 @@ type Devices = Pick<
   | 'cleanUp'
 >;
 
-/** FUSE, loop devices and mounts. */
+/** The kernel operations for FUSE, loop devices and mounts. */
 export interface Kernel extends Devices, Pick<typeof mountPoints, keyof typeof mountPoints> {
   openFuse(): number;
-  /** For a descriptor that was not given to `fileOf`. */
+  /** Closes a FUSE descriptor that was not passed to `fileOf`. */
   closeFuse(descriptor: number): void;
   fileOf(descriptor: number, bytes: number, requests: FileRequests): KernelFile;
 }

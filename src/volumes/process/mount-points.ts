@@ -1,6 +1,6 @@
 /**
- * The mount points through which Pods see a volume. A container must never find a writable folder of the machine there: while the volume is
- * not mounted, an empty file stands in the folder's place.
+ * The mount points through which Pods see a volume. A container must never find a writable host folder there, so an
+ * empty file replaces the folder while the volume is not mounted.
  */
 import { lstat, mkdir, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -9,8 +9,9 @@ import { command, mountPoints, unmount } from './device.ts';
 import { unlessMissing } from './folders.ts';
 
 /**
- * Removing a path that is a mount point only in other mount namespaces detaches those mounts (Linux 3.18, mount_namespaces(7)). So mount and
- * folder go in one step, and the folder below is never visible.
+ * Removing a path that is a mount point only in other mount namespaces detaches those mounts (Linux 3.18,
+ * mount_namespaces(7)). The mount and the folder therefore disappear in one step, and the underlying folder is never
+ * visible.
  */
 const UNMOUNT_AND_REMOVE = 'umount -l "$0" && rm -d "$0"';
 
@@ -23,7 +24,7 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
   await mkdir(dirname(path), { recursive: true, mode: 0o750 });
   if (how.isFile) await writeFile(path, '', { mode: 0o600 });
   else {
-    // Fails for a folder, which is used as it is.
+    // Remove the placeholder file. This fails for a folder, which is then used as it is.
     await rm(path, { force: true }).catch(() => undefined);
     await mkdir(path, { recursive: true, mode: 0o750 });
   }
@@ -32,8 +33,9 @@ export async function bind(source: string, path: string, how: { isReadOnly: bool
 }
 
 /**
- * Unmounts a volume that Pods still want, and blocks the path until `bind`. Processes that have the volume open keep the old
- * file system. Files below the mount are treated as by `unbind`. Throws if the path is not blocked afterwards.
+ * Unmounts a volume that Pods still need, and blocks the path until `bind`. Processes that have the volume open keep
+ * the old file system. Files underneath the mount are handled as in `unbind`. Throws if the path is not blocked
+ * afterwards.
  */
 export async function seal(path: string, leftOver: string): Promise<string | undefined> {
   if (isMounted(path))
@@ -41,17 +43,17 @@ export async function seal(path: string, leftOver: string): Promise<string | und
       unmount(path, '-l'),
     );
   if (isMounted(path)) throw new Fault('VOLUME_COMMAND', `${path} is still mounted`, 'later');
-  // It is blocked already.
+  // The path is already blocked.
   if ((await unlessMissing(lstat(path)))?.isFile() === true) return undefined;
   const kept = await removeBelow(path, leftOver);
-  // The folder of the Pod may be gone.
+  // The Pod's folder may no longer exist.
   await unlessMissing(writeFile(path, '', { mode: 0o000, flag: 'wx' }));
   return kept;
 }
 
 /**
- * Unmounts, and removes the file or folder below the mount. Files in that folder were meant for the volume, so they are moved into
- * `leftOver`. Returns where they are now; undefined if there were none.
+ * Unmounts a path, and removes the underlying file or folder. Files in that folder were meant for the volume, so they
+ * are moved into `leftOver`. Returns their new location, or undefined if there were none.
  */
 export async function unbind(path: string, leftOver: string): Promise<string | undefined> {
   await unmount(path);
@@ -76,14 +78,17 @@ async function moveInto(folder: string, path: string): Promise<string> {
   try {
     await rename(path, kept);
   } catch (error) {
-    // The volumes may have a disk of their own.
+    // Rename fails across devices, and the volumes may be on a separate disk.
     if ((error as NodeJS.ErrnoException).code !== 'EXDEV') throw error;
     await command('mv', [path, kept]);
   }
   return kept;
 }
 
-/** False if the file system refuses changes, as ext4 and XFS do for good once a write to their journal has failed. Changes no content. */
+/**
+ * Probes whether a file system accepts writes, without changing any content. ext4 and XFS refuse writes permanently
+ * once a write to their journal has failed.
+ */
 export async function takesWrites(path: string): Promise<boolean> {
   return await command('touch', ['--no-create', '--reference', path, path]).then(
     () => true,

@@ -1,6 +1,6 @@
 /**
- * Where CSI calls have mounted volumes on this node. Stored in a file, so that after a crash the next process mounts them at
- * the same paths.
+ * Records where CSI calls have mounted volumes on this node. The list is stored in a file, so that after a crash the
+ * next process mounts them at the same paths.
  */
 import { dirname } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
@@ -10,7 +10,7 @@ import { unlessMissing } from './folders.ts';
 export interface StagedVolume {
   id: string;
   path: string;
-  /** '': the Pods get the device itself. */
+  /** The file system type, or '' if Pods get the block device itself. */
   type: string;
   flags: string[];
   published: { path: string; isReadOnly: boolean }[];
@@ -54,7 +54,8 @@ export class Mounts {
     const save = async (): Promise<void> => {
       await this.#disk.writeFile(`${this.#file}.new`, JSON.stringify(this.all), { flush: true });
       await this.#disk.rename(`${this.#file}.new`, this.#file);
-      // An older list would mount a volume again that the kubelet has unstaged, and nothing would ever release it.
+      // The rename must be durable. An older list would remount a volume that the kubelet has unstaged, and nothing
+      // would ever release it.
       await this.#disk.syncFolder(dirname(this.#file));
     };
     this.#saving = this.#saving.then(save, save);

@@ -1,7 +1,11 @@
 /**
- * The copies of volumes on this node. Each is compared with its record periodically and when that changes, and before any
- * writer reaches it. A copy with writes that the record does not know is set aside; one that the record no longer names is
- * removed.
+ * Manages the volume copies on this node. Each copy is compared with its record periodically, whenever the record
+ * changes, and before any writer reaches it.
+ *
+ * The invariant is that a copy that is newer than the volume is set aside, never overwritten. This happens, for
+ * example, when the cluster was restored from a backup, or the volume continued from a rolled-back disk. If such a copy
+ * were simply resynced, the only copy of writes that were acknowledged as synced would be destroyed. A copy that the
+ * record no longer names is removed.
  * Read next: ../records/lineage.ts (the comparison), copy-label.ts, set-aside.ts, removed-copies.ts.
  */
 import { join } from 'node:path';
@@ -22,7 +26,7 @@ import type { Storage } from './machine.ts';
 import { RemovedCopies } from './removed-copies.ts';
 import { SetAsideCopies } from './set-aside.ts';
 
-/** A copy is removed when the node has not named its volume for this long. */
+/** A copy is removed when no record from the node has named it for this long. */
 const FORGOTTEN_MS = 60_000;
 /** How often all copies are compared with their records. */
 const COMPARE_MS = 10_000;
@@ -33,16 +37,19 @@ const CHECK_MS = 5000;
 
 export interface OwnCopiesEvents {
   recordOf(id: string): VolumeRecord | undefined;
-  /** Asks the cluster; the answer also comes by `learn`. Undefined if there is no such volume. */
+  /**
+   * Fetches the newest record from the cluster, which is also delivered through `learn`. Returns undefined if there is
+   * no such volume.
+   */
   newest(id: string): Promise<VolumeRecord | undefined>;
-  /** Undefined: the servers are of an earlier release. */
+  /** Returns the cluster id, or undefined if the servers run an earlier release. */
   cluster(): string | undefined;
-  /** Changes when the node rejoins or is restored. */
+  /** Returns the node's incarnation, which changes when the node rejoins or is restored. */
   incarnation(): string;
-  /** False while this process gets no records from its node. */
+  /** Whether this process is currently receiving records from its node. */
   isKnowing(): boolean;
   opened(id: string): void;
-  /** The result of `states` may have changed. */
+  /** Called when the result of `states` may have changed. */
   changed(): void;
   log(message: string): void;
   problems: ProcessProblems;
@@ -51,7 +58,7 @@ export interface OwnCopiesEvents {
 interface Held {
   copy: LocalCopy;
   label: CopyLabel | undefined;
-  /** The epoch of the record that it last agreed with. */
+  /** The epoch of the record that the copy last agreed with. */
   epoch?: string | undefined;
 }
 
@@ -62,11 +69,11 @@ export class OwnCopies {
   readonly #folder: string;
   readonly #on: OwnCopiesEvents;
   readonly #held = new Map<string, Held>();
-  /** Those of them that writers may use. */
+  /** The copies that writers may use, a subset of those in `#held`. */
   readonly open = new Map<string, LocalCopy>();
   /** The outcome of the last comparison, with the revision of the record. */
   readonly #compared = new Map<string, { revision: number; trouble?: string }>();
-  /** Of copies that no record names, and whose files therefore do not change. */
+  /** The cached metadata of copies that no record names, whose files therefore do not change. */
   readonly #unnamed = new Map<string, CopyFacts>();
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
@@ -74,14 +81,14 @@ export class OwnCopies {
   readonly #serialized = createSequences();
   /** Messages from the writer of a volume whose record has not arrived yet. */
   readonly #early = new Map<string, () => void>();
-  /** Since when no record has named each copy. */
+  /** For each copy that no record names, the time since which that has been so. */
   readonly #unnamedMs = new Map<string, number>();
   #node = '';
   #isClosed = false;
   #comparing: Timer | undefined;
   #checking: Timer | undefined;
 
-  /** `folder`: `volumes` in the data directory. */
+  /** `folder` is the `volumes` folder in the data directory. */
   constructor(storage: Storage, folder: string, on: OwnCopiesEvents) {
     this.#disk = storage.disk;
     this.#clock = storage.clock;
@@ -146,7 +153,7 @@ export class OwnCopies {
     for (const id of [...this.#held.keys()]) await this.#serialized(id, () => this.#close(id));
   }
 
-  /** Also one that is being opened. */
+  /** Returns this node's copy of a volume, waiting for one that is still being opened. */
   async of(id: string): Promise<LocalCopy | undefined> {
     return await this.#serialized(id, async () => await Promise.resolve(this.open.get(id)));
   }
@@ -186,7 +193,10 @@ export class OwnCopies {
     return record?.copies.some(({ node }) => node === this.#node) === true;
   }
 
-  /** The cluster was restored, and has yet to compare this record with the copies. Until then none of them changes. */
+  /**
+   * Whether the cluster was restored and has not yet compared this record with the copies. Until it has, no copy is
+   * modified.
+   */
   #isUncompared(record: VolumeRecord, { label }: Pick<Held, 'label'>): boolean {
     const cluster = this.#on.cluster();
     return cluster !== undefined && (record.cluster ?? label?.cluster ?? cluster) !== cluster;
@@ -253,7 +263,8 @@ export class OwnCopies {
     const known = this.#held.get(id);
     const folder = join(this.#folder, id);
     if (known !== undefined) {
-      // The open files may be all that is left of the volume.
+      // If the files were deleted but no other copy is in sync, the open descriptors may be all that is left of the
+      // volume, so they stay in use.
       const isPutBack = record.writer === undefined && this.#disk.exists(join(folder, 'marks'));
       const isLast = !hasOther && known.copy.head.even > 0 && !isPutBack;
       if (!(await known.copy.files.measure()).isGone || isLast) return known;
@@ -287,18 +298,18 @@ export class OwnCopies {
     await held?.copy.close();
   }
 
-  /** Afterwards this node has no copy of the volume. */
+  /** Moves a copy out of use, so that this node has no copy of the volume afterwards. */
   async #moveAside(id: string, why: string): Promise<void> {
     await this.#close(id);
     const folder = join(this.#folder, id);
     if (!this.#disk.exists(folder)) return;
-    // Damaged files may still have the data.
+    // Damaged files may still hold the data, so they are set aside too.
     const facts = await factsIn(this.#disk, folder).catch(() => undefined);
     if (facts?.even === 0) await this.#removed.add(id, this.#clock.wallMs());
     else this.#on.log(`the copy of ${id} is set aside in ${await this.#setAside.add(id, this.#on.cluster())}: ${why}`);
   }
 
-  /** The volume is deleted, has its copies elsewhere, or is not known to a cluster that was restored. */
+  /** Retires a copy whose volume was deleted, has its copies elsewhere, or is unknown to a restored cluster. */
   async #forget(id: string): Promise<void> {
     const record = await this.#on.newest(id);
     const cluster = this.#on.cluster();
@@ -311,7 +322,8 @@ export class OwnCopies {
       if (record === undefined && cluster !== undefined) await this.#setAside.discardAll(id, cluster);
       if (!this.#disk.exists(join(this.#folder, id))) return;
       const facts = await unlessDamaged(factsIn(this.#disk, join(this.#folder, id)));
-      // The cluster finds it by this node's report (../records/audit.ts).
+      // A copy from another cluster is left in place. The restored cluster finds it through this node's report
+      // (../records/audit.ts).
       const isOfOther = cluster !== undefined && (record?.cluster ?? facts?.cluster ?? cluster) !== cluster;
       if (isOfOther && facts?.even !== 0) return;
       if (record === undefined || facts === undefined || isKnown(facts, record, this.#node))
@@ -330,7 +342,7 @@ export class OwnCopies {
     );
   }
 
-  /** What this node has of each volume. */
+  /** Returns the state of each volume copy on this node. */
   async states(): Promise<Record<string, CopyState>> {
     const states: Record<string, CopyState> = {};
     for (const id of new Set([...(await this.#disk.list(this.#folder).catch(() => [])), ...this.#compared.keys()]))
@@ -355,22 +367,31 @@ export class OwnCopies {
     return { ...compared, used, copy: await this.#factsOf(held), ...(Object.keys(cuts).length > 0 && { cuts }) };
   }
 
-  /** From the writer of a volume, on whatever node. */
+  /**
+   * Handles a message from a volume's writer on any node.
+   *
+   * A message reaches the copy only if this node's record is at least as new as the writer's generation. A newer record
+   * may say that this copy must be set aside, and a writer that reached the copy first could overwrite the only copy of
+   * synced writes. So a `hello` from a newer generation is held until the record arrives. Older generations are passed
+   * on, because the copy itself rejects replaced writers. The exception is a writer from an earlier epoch, which is
+   * rejected here, because the copy may not have learned that its epoch has ended.
+   */
   received(from: string, id: string, message: ToCopy, answer: (message: FromCopy) => void, mayAsk = true): void {
     const record = this.#on.recordOf(id);
     const copy = this.open.get(id);
     const { generation } = message;
-    // A writer from an earlier epoch, which the copy may not know to be over.
+    // Reject a writer from an earlier epoch. The copy may not have learned that the epoch has ended.
     if (record?.lineage !== undefined && generation <= record.lineage.generation) {
       answer({ type: 'refused', generation: record.generation });
       return;
     }
-    // The copy itself refuses older writers. The record of a newer one may say that this copy must be set aside.
+    // The copy itself rejects older writers. A newer writer must wait for its record, which may say that this copy must
+    // be set aside.
     const isFromWriter = (newest: VolumeRecord): boolean =>
       generation < newest.generation ||
       (generation === newest.generation && (newest.writer === from || newest.copies.some(({ node }) => node === from)));
     if (record !== undefined && copy !== undefined && isFromWriter(record)) copy.receive(from, message, answer);
-    // The record is still on its way here. A writer says hello once for each link.
+    // The record has not arrived yet. The `hello` is kept, because a writer sends it only once per link.
     else if (message.type === 'hello' && this.#early.size < EARLY_MAX) {
       this.#early.set(id, () => this.received(from, id, message, answer, false));
       // If the node is down, it sends all records when it reconnects.

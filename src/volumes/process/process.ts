@@ -1,11 +1,14 @@
 /**
- * The process that serves the bytes of replicated volumes (`kontiki volumes`). It outlives its node.
- * Read next: control.ts (the link to the node), csi.ts (the kubelet's calls), writers.ts (volumes that are written here), own-copies.ts (the
- * copies on this disk), links.ts (to other nodes), content.ts (snapshots, and volumes that are filled), handover.ts (upgrades).
- * Imports: std, the protocol in ../replication, the schema of CSI. It is a separate program. Time, files, sockets and mounts come through machine.ts.
+ * The volume process (`kontiki volumes`), which serves the data of replicated volumes. It outlives its node.
+ * Read next: control.ts (the link to the node), csi.ts (the kubelet's calls), writers.ts (volumes that are written
+ * here), own-copies.ts (the copies on this disk), links.ts (to other nodes), content.ts (snapshots, and filling
+ * volumes), handover.ts (upgrades).
+ * Imports: std, the protocol in ../replication, the schema of CSI. It is a separate program. Time, files, sockets and
+ * mounts come through machine.ts.
  *
- * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/, volumes/set-aside/ID/, volumes/files/ID/disk (the file that the kernel sees),
- * volumes/mounts.json, volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
+ * In the node's data directory: volumes/control.sock, volumes/pieces.sock, volumes/copies/ID/, volumes/removed/ID/,
+ * volumes/set-aside/ID/, volumes/files/ID/disk (the file that the kernel sees), volumes/mounts.json,
+ * volumes/left-over/ID/, kubelet/plugins/replicated.kontiki/csi.sock.
  */
 import { dirname, join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
@@ -32,20 +35,23 @@ import type { Inherited } from './handover.ts';
 import { CLOSE_MS, SERVE_MS, Writers } from './writers.ts';
 
 const STATE_MS = 100;
-/** While volumes are written, their state changes all the time. */
+/** The state reporting delay while volumes are being written, when their state changes constantly. */
 const BUSY_STATE_MS = 1000;
 export interface ProcessOptions {
   /** The node's data directory. */
   directory: string;
-  /** Which program this is (src/host/machine.ts). */
+  /** The identity of the running program (src/host/machine.ts). */
   program: string;
   machine: Machine;
   log: (message: string) => void;
-  /** Called once the process knows its node, which registers it as a driver. Returns a function that stops it. */
+  /**
+   * Starts the CSI driver and registers it, once the process has learned its node's name. Returns a function that stops
+   * it.
+   */
   serveCsi: () => Promise<() => Promise<void>>;
-  /** Answers requests about the content of volumes (content.ts). */
+  /** Returns the handler for requests about the content of volumes (content.ts). */
   answerFor: (agent: string | undefined) => Answerer;
-  /** Called when a successor has all volumes, or there are none. */
+  /** Called when the process can exit, because a successor has taken over all volumes or there are none. */
   gone: () => void;
 }
 
@@ -77,9 +83,9 @@ export class VolumesProcess {
   readonly #snapshotRepair: SnapshotRepair;
   readonly #problems = new ProcessProblems();
   #isHandingOver = false;
-  /** Set while a successor starts. Resolves if this process has to continue. */
+  /** Set while a successor starts. Resolves if the handover fails and this process has to continue. */
   #failedHandover: Promise<void> | undefined;
-  /** Callers that wait for the next records. */
+  /** Resolves when the next records arrive. */
   #learning = Promise.withResolvers<void>();
   readonly #shares: SharedVolumes;
   readonly #growth: Growth;
@@ -119,7 +125,7 @@ export class VolumesProcess {
       },
       unstage: async (id, path) => {
         await this.#writers.unstage(id, path);
-        await this.#machine.disk.removeEmptyFolder(path).catch(() => undefined); // It may never have been made.
+        await this.#machine.disk.removeEmptyFolder(path).catch(() => undefined); // The folder may never have been created.
       },
       unbind: (id, path) => this.#writers.unbind(id, path),
       seal: (id, path) => this.#writers.seal(id, path),
@@ -200,7 +206,7 @@ export class VolumesProcess {
       },
       asked: (from, id, data, answer, isAgent) => {
         const deliver = (): void => this.#shares.received(from, id, data, answer);
-        // It says hello again while it waits for a home.
+        // A rejected request needs no response, because the sender repeats its hello while it waits for a file server.
         if (isAgent) agents.take(from, id, { deliver, refuse: () => undefined });
         else deliver();
       },
@@ -226,7 +232,10 @@ export class VolumesProcess {
     });
   }
 
-  /** `inherited` are volumes that the previous process left mounted. They are not accessed until they are served. */
+  /**
+   * Starts the process. `inherited` lists the volumes that the previous process left mounted. They are not accessed
+   * until they are served.
+   */
   async start(inherited?: readonly Inherited[]): Promise<void> {
     const { disk, kernel, network } = this.#machine;
     const missing = kernel.missingHere();
@@ -258,7 +267,7 @@ export class VolumesProcess {
     await this.#endCsi();
     const ended = this.#endVolumes().catch((error: unknown) => this.#log(messageOf(error)));
     await Promise.race([ended, pause(this.clock, STOP_MS)]);
-    // Writes that are still pending fail now, so that nothing waits forever for copies that are gone.
+    // Writes that are still pending fail now, so that nothing waits forever for unreachable copies.
     await this.#machine.kernel.cleanUp(join(this.#folder, 'files'));
     await Promise.race([ended, pause(this.clock, CLOSE_MS)]);
     // All nodes may stop at once, and others may still be writing their Pods' last data to the copies here.
@@ -290,7 +299,10 @@ export class VolumesProcess {
     this.#isHandingOver = true;
     while (this.#queues.size > 0) await Promise.all(this.#queues.values());
     this.#isHandingOver = false;
-    // The successor inherits only what is mounted by now, so new calls wait. Their callers repeat them there.
+    // The successor inherits only the volumes that are mounted at this point. A call that mounted another volume while
+    // the successor starts would leave that volume without a process to serve it, so the upgrade would break it. New
+    // calls therefore wait. If the handover succeeds, their callers repeat them against the successor. If it fails,
+    // they continue here.
     const failed = Promise.withResolvers<void>();
     this.#failedHandover = failed.promise;
     const held: Inherited[] = [
@@ -347,19 +359,22 @@ export class VolumesProcess {
     return value;
   }
 
-  /** Servers of earlier releases do not know this request, and allow everything. */
+  /**
+   * Asks the cluster whether agents have a permission. Servers of earlier releases do not support this request, and
+   * allow everything.
+   */
   async agentsMay(mayOpen: AgentRight): Promise<boolean> {
     return ((await this.#control.ask({ mayOpen })) as { isAllowed?: boolean } | null)?.isAllowed !== false;
   }
 
-  /** The newest record. Faults: VOLUME_UNKNOWN. */
+  /** Returns the locally cached record, fetching it if there is none. Faults: VOLUME_UNKNOWN. */
   async record(id: string): Promise<VolumeRecord> {
     const record = this.#records.get(id) ?? (await this.ask({ record: id }));
     if (record === undefined) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
     return record;
   }
 
-  /** The record as the cluster has it. Faults: VOLUME_UNKNOWN. */
+  /** Fetches the current record from the cluster. Faults: VOLUME_UNKNOWN. */
   async newest(id: string): Promise<VolumeRecord> {
     const record = await this.ask({ record: id });
     if (!record) throw new Fault('VOLUME_UNKNOWN', `there is no volume ${id}`, 'never');
@@ -371,7 +386,8 @@ export class VolumesProcess {
     for (let attempt = 1; ; attempt += 1) {
       let record = await this.record(id);
       let wished = to(record);
-      // The cluster refuses a change of an outdated record, but nothing would notice a change that is left out because of one.
+      // The cluster rejects a change to an outdated record, but nothing would catch a change that is skipped because of
+      // one. So "nothing to do" is rechecked against the newest record.
       if (wished === undefined) {
         record = await this.newest(id);
         wished = to(record);
@@ -408,19 +424,19 @@ export class VolumesProcess {
     } else await this.#writers.unpublish(id, path);
   }
 
-  /** Also logs to the node's log. */
+  /** Logs a message both here and in the node's log. */
   #warn(log: string): void {
     this.#log(log);
     this.#control.sendToNode({ log });
   }
 
   async unstage(id: string, path: string): Promise<void> {
-    // The home continues while others use the files.
+    // The file server (home) keeps running while other nodes use the files.
     if (this.#shares.has(id)) await this.#serialized(`${id}/files`, () => this.#shares.unstage(id, path));
     else await this.#writers.unstage(id, path);
   }
 
-  /** This node stops being the volume's writer. */
+  /** Removes a node as the volume's writer, if the record still names it. */
   async release(id: string, node: string): Promise<void> {
     const free = ({ writer, isLent: _isLent, ...others }: VolumeRecord): VolumeRecord | undefined =>
       writer === node ? others : undefined;
@@ -432,7 +448,7 @@ export class VolumesProcess {
   async expand(id: string, bytes: number): Promise<number> {
     return await this.#serialized(id, async () => {
       const until = this.clock.monotonicMs() + SERVE_MS;
-      // Its home may be elsewhere, where it grows as soon as the record does.
+      // The file server (home) may be on another node, where the volume grows as soon as its record does.
       if (this.#shares.has(id)) await this.ask({ record: id });
       while ((this.#records.get(id)?.bytes ?? 0) < bytes) {
         if (this.clock.monotonicMs() > until)
@@ -447,7 +463,7 @@ export class VolumesProcess {
 
   // ── the content of whole volumes ────────────────────────────────────────────────────────────
 
-  /** Of this node. */
+  /** Returns this node's copy of a volume. */
   async copyOf(id: string): Promise<LocalCopy | undefined> {
     return await this.#copies.of(id);
   }
@@ -461,7 +477,10 @@ export class VolumesProcess {
     await this.#writers.syncFiles(id);
   }
 
-  /** Runs work on a volume that is written here or has no writer; in the latter case this process is the writer meanwhile. */
+  /**
+   * Runs `work` on a volume that is written here or has no writer. In the latter case, this process becomes the writer
+   * temporarily.
+   */
   async lend<T>(id: string, work: (volume: ServedVolume) => Promise<T>): Promise<T> {
     return await this.#writers.lend(id, work);
   }
@@ -493,13 +512,13 @@ export class VolumesProcess {
 
   async #heard({ hello, records, cluster, peers, succeed, end, ping }: FromNode): Promise<void> {
     if (ping === true) {
-      // The threads that read and write the copies may hang while this one still runs.
-      // An error is an answer too: the node sends no more pings while it waits for several.
+      // Probe the disk, because the threads that read and write the copies may hang while this thread still runs.
+      // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
       await this.#machine.disk.space(this.#folder).catch((error: unknown) => this.#log(messageOf(error)));
       this.#control.sendToNode({ problems: this.#problems.report });
     }
     if (succeed !== undefined) await this.#handOver(succeed.program);
-    // A volume may have come since the node decided that.
+    // A volume may have been added since the node decided to end this process.
     if (end === true && this.#copies.open.size + this.#writers.served.size === 0) {
       await this.#endCsi();
       this.#gone();
@@ -521,7 +540,7 @@ export class VolumesProcess {
     // The records of a restored cluster have older revisions.
     if (cluster !== undefined && (this.#cluster ?? cluster) !== cluster) {
       this.#records.clear();
-      // No record will tell these writers that they are replaced.
+      // These writers are abandoned, because no record will ever tell them that they were replaced.
       for (const [id, { volume }] of this.#writers.served) if (!records.some((one) => one.id === id)) volume.abandon();
     }
     this.#cluster = cluster ?? this.#cluster;
@@ -568,7 +587,7 @@ export class VolumesProcess {
           if (text === this.#reported || !this.#control.isConnected) return;
           this.#reported = text;
           this.#control.sendToNode({ state });
-          // A copy may be closed meanwhile, which must not crash the process for the writers.
+          // A copy may have been closed meanwhile. That must not crash the process, which also runs the writers.
         },
         (error: unknown) => this.#log(`the state of the copies is not known: ${messageOf(error)}`),
       );
@@ -581,7 +600,8 @@ export class VolumesProcess {
       state[id] = { ...state[id], missing: volume.missing, state: volume.state, verifying: volume.verifying };
     for (const [id, received] of this.#snapshotRepair.receivedMiB)
       if (state[id] !== undefined) state[id] = { ...state[id], receivedMiB: Math.ceil(received) };
-    // Others would take its place (../records/controller.ts).
+    // A volume that is being remounted is reported as `greeting`. Otherwise another node would take over as its writer
+    // (../records/controller.ts).
     for (const id of this.#shares.renewed) state[id] = { ...state[id], state: 'greeting' };
     return state;
   }

@@ -1,8 +1,8 @@
 /**
- * The file `progress` beside a copy's data (`Progress` in ../replication/copy.ts). It is written to the page cache before each
- * response, and never synced: a second sync would double the time of a database's commit.
+ * The file `progress` next to a copy's data (`Progress` in ../replication/copy.ts). It is written to the page cache
+ * before each response, and never synced, because a second sync would double the time of a database's commit.
  *
- * A CRC-32 of the rest, the three numbers (f64), and the boot id padded with zeros. Little endian.
+ * The layout is a CRC-32 of the rest, the three numbers (f64), and the boot id padded with zeros. Little endian.
  */
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -16,7 +16,7 @@ const LIFE_AT = 28;
 const FILE_BYTES = 96;
 
 export class ProgressFile {
-  /** Undefined if the file is new or torn. */
+  /** The progress read from the file, or undefined if the file is new or torn. */
   readonly stored: Progress | undefined;
   readonly #file: OpenFile;
   readonly #bytes = Buffer.alloc(FILE_BYTES);

@@ -1,11 +1,12 @@
 /**
- * Snapshots that were taken before this copy was in sync, and that it fetched from another node. They share nothing with the
- * copy's own data, whose regions have different marks (snapshot-files.ts keeps the snapshots taken here).
+ * Snapshots that were taken before this copy was in sync, and that it fetched from another node. They share nothing
+ * with the copy's own data, whose regions have different marks (snapshot-files.ts stores the snapshots taken here).
  *
  *   snapshots/MARK/head     JSON, written last
- *   snapshots/MARK/REGION   1 MiB, sparse, then its CRC-32 (u32, little endian). No file: all zeros.
+ *   snapshots/MARK/REGION   1 MiB, sparse, then its CRC-32 (u32, little endian). No file means all zeros.
  *
- * A region that is equal in the snapshot before is a hard link to it, so each snapshot can be deleted by itself.
+ * A region that is unchanged from the previous snapshot is a hard link to it, so each snapshot can be deleted
+ * independently.
  */
 import { dirname, join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
@@ -17,7 +18,7 @@ import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { deleteFolder, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
 import { differences, syncFile, writeParts } from './regions.ts';
 
-/** A snapshot leaves this much of the disk, or a tenth of it if that is less, to the volumes in use. */
+/** The disk space that a snapshot must leave free for the volumes in use, or a tenth of the disk if that is less. */
 const RESERVE_BYTES = 1024 ** 3;
 const ZEROS = Buffer.alloc(REGION_BYTES);
 
@@ -25,12 +26,15 @@ export interface SnapshotToReceive {
   name: string;
   mark: number;
   bytes: number;
-  /** The revision of a record that names it. Its absence from an older record does not mean that it was deleted. */
+  /**
+   * The revision of a record that names the snapshot. Its absence from an older record does not mean that it was
+   * deleted.
+   */
   revision: number;
 }
 
 interface Head extends SnapshotToReceive {
-  /** Excludes what it shared with the previous snapshot when it was received. */
+  /** The disk usage, excluding regions that were shared with the previous snapshot when it was received. */
   usedBytes: number;
 }
 
@@ -54,21 +58,24 @@ export class ReceivedSnapshots {
     this.#log = log;
   }
 
-  /** `copy`: the folder of the copy. Deletes what an interrupted transfer or deletion has left. */
+  /**
+   * Opens the received snapshots in the copy's folder `copy`, and deletes the leftovers of interrupted transfers and
+   * deletions.
+   */
   static async open(disk: VolumeDisk, copy: string, log: (message: string) => void): Promise<ReceivedSnapshots> {
     const folder = join(copy, 'snapshots');
     const heads: Head[] = [];
     for (const mark of await namesIn(disk, folder)) {
       const head = await headIn(disk, join(folder, mark));
       if (head !== undefined) heads.push(head);
-      // One with a damaged head stays until it is fetched again.
+      // A snapshot with a damaged header is kept until it is fetched again.
       else if (!(await namesIn(disk, join(folder, mark))).includes('head'))
         await deleteFolder(disk, join(folder, mark), 'head');
     }
     return new ReceivedSnapshots({ disk, folder }, heads, log);
   }
 
-  /** Of a copy that is not open. */
+  /** Lists the received snapshots of a copy that is not open. */
   static async namesIn(disk: VolumeDisk, copy: string): Promise<string[]> {
     const names: string[] = [];
     for (const mark of await namesIn(disk, join(copy, 'snapshots'))) {
@@ -91,8 +98,8 @@ export class ReceivedSnapshots {
   }
 
   /**
-   * Stores a snapshot. `contentSince` gives its pieces in order: all of them, or those that differ from the named older snapshot. One call
-   * at a time. Faults: VOLUME_ROOM, VOLUME_CUT, and those of the content.
+   * Stores a snapshot. `contentSince` yields its pieces in order: all of them, or those that differ from the named
+   * older snapshot. Calls must not overlap. Faults: VOLUME_ROOM, VOLUME_CUT, and those of `contentSince`.
    */
   async receive(
     snapshot: SnapshotToReceive,
@@ -121,7 +128,7 @@ export class ReceivedSnapshots {
           this.#disk.link(join(this.#folderOf(base!), String(region)), join(folder, String(region))),
         );
       await this.#change(async () => {
-        // A region that was deleted with it would be mistaken for zeros.
+        // The base snapshot must still exist. A region that was deleted with it would be mistaken for zeros.
         if (base !== undefined) this.#mustHave(base);
         const head: Head = { ...snapshot, usedBytes };
         await this.#disk.syncFolder(folder);
@@ -136,7 +143,10 @@ export class ReceivedSnapshots {
     }
   }
 
-  /** As `SnapshotFiles.read`. If the older snapshot is not among these, the answer is the whole device, zeros too. */
+  /**
+   * Reads a snapshot like `SnapshotFiles.read`. If the older snapshot is not among the received ones, the whole device
+   * is returned, including zeros.
+   */
   async *read(name: string, since?: string): AsyncGenerator<Piece, void, void> {
     const head = this.#heads.get(name);
     if (head === undefined) throw gone(name);
@@ -179,7 +189,7 @@ export class ReceivedSnapshots {
     return await done;
   }
 
-  /** Leftovers are deleted when the copy is next opened. */
+  /** Deletes a snapshot's files in the background. Leftovers are deleted when the copy is next opened. */
   #delete(snapshot: SnapshotToReceive): void {
     if (this.#isClosed) return;
     const folder = this.#folderOf(snapshot);
@@ -188,7 +198,10 @@ export class ReceivedSnapshots {
     );
   }
 
-  /** After each read: the files of a snapshot that was deleted or moved meanwhile would look like zeros. */
+  /**
+   * Throws if the snapshot no longer exists. It is called after each read, because the missing files of a deleted or
+   * moved snapshot would look like zeros.
+   */
   #mustHave(head: Head): void {
     if (this.#isClosed || this.#heads.get(head.name) !== head) throw gone(head.name);
   }
@@ -220,7 +233,7 @@ async function headIn(disk: VolumeDisk, folder: string): Promise<Head | undefine
   return await unlessDamaged(unlessMissing(parsed));
 }
 
-/** No piece of a snapshot crosses the border of a region. */
+/** Groups pieces by region. No piece of a snapshot crosses a region boundary. */
 async function* byRegion(content: AsyncIterable<Piece>): AsyncGenerator<{ region: number; pieces: Piece[] }> {
   let next: { region: number; pieces: Piece[] } | undefined;
   for await (const piece of content) {
@@ -232,7 +245,7 @@ async function* byRegion(content: AsyncIterable<Piece>): AsyncGenerator<{ region
   if (next !== undefined) yield next;
 }
 
-/** Returns the bytes that it takes. */
+/** Writes a region's file, and returns the number of bytes that it uses. */
 async function writeRegion(disk: VolumeDisk, folder: string, region: number, content: Buffer): Promise<number> {
   const parts = [...differences(content, undefined, 0)];
   if (parts.length === 0) return 0;

@@ -1,15 +1,21 @@
-/** Regions of 1 MiB in sparse files: read one, find the blocks in which two differ, write such blocks. */
+/**
+ * Helpers for 1 MiB regions in sparse files: reading a region, finding the blocks in which two regions differ, and
+ * writing such blocks.
+ */
 import type { OpenFile } from '#src/base/ports/volume-disk.ts';
 import type { Piece } from '#src/base/ports/volume-process.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
-/** Blocks that are zero, or equal in both snapshots, are not sent, so a small change does not cost an entire region. */
+/**
+ * The unit of comparison. Blocks that are zero, or equal in both snapshots, are not sent, so a small change does not
+ * cost an entire region.
+ */
 const BLOCK_BYTES = 64 * 1024;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 
 export async function readRegion(file: OpenFile, region: number): Promise<Buffer> {
   const buffer = Buffer.alloc(REGION_BYTES);
-  // What lies past the end of the file was all zeros.
+  // Anything past the end of the file reads as zeros.
   for (let at = 0; at < REGION_BYTES;) {
     const bytesRead = await counted((done) => file.read(buffer.subarray(at), region * REGION_BYTES + at, done));
     if (bytesRead === 0) break;
@@ -31,7 +37,7 @@ export async function syncFile(file: OpenFile): Promise<void> {
 const counted = (begin: (done: (error: Error | null, count: number) => void) => void): Promise<number> =>
   new Promise((resolve, reject) => begin((error, count) => (error === null ? resolve(count) : reject(error))));
 
-/** The blocks that differ from the previous ones, or from zeros; adjacent blocks are merged. */
+/** Yields the blocks that differ from `before`, or from zeros if it is undefined. Adjacent blocks are merged. */
 export function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<Piece> {
   let from: number | undefined;
   for (let at = 0; at <= content.length; at += BLOCK_BYTES) {

@@ -1,4 +1,7 @@
-/** Copies of volumes that were deleted, or have moved to other nodes, in volumes/removed/ID. They are kept for a day, while there is space. */
+/**
+ * Copies of volumes that were deleted or have moved to other nodes, in volumes/removed/ID. They are kept for a day, as
+ * long as there is space.
+ */
 import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
@@ -9,9 +12,9 @@ import { CopyFiles } from './copy-files.ts';
 import { deleteCopy, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
 
 const KEPT_MS = 24 * 60 * 60 * 1000;
-/** If less than this fraction of the disk is free, the oldest ones are deleted earlier. */
+/** If less than this fraction of the disk is free, the oldest removed copies are deleted early. */
 const FREE_FRACTION_MIN = 0.1;
-/** A marker file in the folder of a recreated copy: the removed copy is outdated. */
+/** The marker file that flags a removed copy as outdated, because the volume has continued without it. */
 const OUTDATED = 'outdated';
 
 export class RemovedCopies {
@@ -19,18 +22,18 @@ export class RemovedCopies {
   readonly #copies: string;
   readonly #removed: string;
 
-  /** `folder`: `volumes` in the data directory. */
+  /** `folder` is the `volumes` folder in the data directory. */
   constructor(disk: VolumeDisk, folder: string) {
     this.#disk = disk;
     this.#copies = join(folder, 'copies');
     this.#removed = join(folder, 'removed');
   }
 
-  /** The copy must be closed. */
+  /** Moves a copy into the `removed` folder. The copy must be closed. */
   async add(id: string, nowMs: number): Promise<void> {
     const from = join(this.#copies, id);
     const to = join(this.#removed, id);
-    // One that was never complete is useless, and must not replace another.
+    // A copy that was never complete is useless, and must not replace another removed copy.
     if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(this.#disk, from))) {
       await deleteCopy(this.#disk, from);
       return;
@@ -42,21 +45,21 @@ export class RemovedCopies {
   }
 
   /**
-   * Called before this node's copy is opened: restores its removed files, unless there are newer ones or the volume has
-   * continued without them.
+   * Restores this node's removed copy, unless there are newer files or the volume has continued without it. Called
+   * before the copy is opened.
    */
   async takeBack({ id, generation, copies }: VolumeRecord, node: string): Promise<boolean> {
     const from = join(this.#removed, id);
     const to = join(this.#copies, id);
     const head = await headOf(this.#disk, from);
     if (head === undefined || !(await isIncomplete(this.#disk, to))) return false;
-    // A new writer may have started already. It relies on this copy while the record calls it in sync.
+    // A new writer may have started already. It relies on this copy as long as the record lists it as in sync.
     const isWhole = copies.some((copy) => copy.node === node && copy.state === 'whole');
     if (this.#disk.exists(join(from, OUTDATED))) return false;
     if (generation > head.generation && !isWhole) {
       const { modifiedMs } = await this.#disk.stat(from);
       await this.#disk.writeFile(join(from, OUTDATED), '');
-      // It still says since when the copy is here.
+      // Restore the modification time, which records when the copy was removed.
       await this.#disk.setModified(from, modifiedMs);
       return false;
     }
@@ -66,7 +69,7 @@ export class RemovedCopies {
     return true;
   }
 
-  /** The disk space that each takes, which is available to new volumes. */
+  /** Returns the disk space of each removed copy, which counts as available to new volumes. */
   async usedBytes(): Promise<[id: string, bytes: number][]> {
     const ids = await namesIn(this.#disk, this.#removed);
     return await Promise.all(
@@ -77,7 +80,10 @@ export class RemovedCopies {
     );
   }
 
-  /** Deletes copies removed a day ago, and the oldest ones while the disk is nearly full. Returns true if there were any. */
+  /**
+   * Deletes copies that were removed a day ago, and the oldest ones while the disk is nearly full. Returns true if it
+   * deleted any.
+   */
   async clean(
     now: ClockReading,
     freePart = (): Promise<number> => freeFractionOf(this.#disk, this.#removed),
@@ -107,7 +113,9 @@ async function freeFractionOf(disk: VolumeDisk, folder: string): Promise<number>
 const headOf = async (disk: VolumeDisk, folder: string): Promise<CopyHead | undefined> =>
   await unlessDamaged(CopyFiles.headIn<CopyHead>(disk, folder));
 
-/** Whether the files are missing or were never filled. Damaged ones may still have the data. */
+/**
+ * Whether the files are missing or were never filled. Damaged files do not count, because they may still hold the data.
+ */
 const isIncomplete = async (disk: VolumeDisk, folder: string): Promise<boolean> =>
   await CopyFiles.headIn<CopyHead>(disk, folder).then(
     (head) => head === undefined || head.even === 0,

@@ -1,4 +1,7 @@
-/** A volume that this node writes: its file for the kernel, and the writer that keeps all copies equal (replication/writer.ts). */
+/**
+ * A volume that this node writes: the file that the kernel uses, and the writer that keeps all copies equal
+ * (replication/writer.ts).
+ */
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -20,16 +23,16 @@ export interface ServedOptions {
   clock: Clock;
   kernel: Pick<Kernel, 'fileOf'>;
   node: string;
-  /** Committed, with this node as its writer and a new generation. */
+  /** The committed record, with this node as the writer and a new generation. */
   record: VolumeRecord;
   send(to: string, message: ToCopy): void;
   /** Requests a change of the record; the outcome arrives through `learn`. */
   change(revision: number, to: VolumeRecord): void;
-  /** The writer has ended; all requests fail. */
+  /** Called when the writer has stopped. All requests fail from then on. */
   ended(reason: string): void;
 }
 
-/** Well below the kernel's hung-task timeout. */
+/** The timeout for releasing the volume, well below the kernel's hung-task timeout. */
 const RELEASE_MS = 20_000;
 
 export class ServedVolume {
@@ -43,11 +46,11 @@ export class ServedVolume {
   #isReleasing = false;
   #isEndReported = false;
   #hasFailed = false;
-  /** Requests of this process itself have odd numbers, those of the kernel even ones. */
+  /** The pending requests of this process itself. They have odd numbers, and the kernel's requests have even ones. */
   readonly #own = new Map<number, { resolve: (answer: Answer) => void; reject: (error: Error) => void }>();
   #nextOwn = 1;
 
-  /** `descriptor`: of FUSE, mounted already. */
+  /** `descriptor` is a FUSE descriptor that is already mounted. */
   constructor(descriptor: number, options: ServedOptions) {
     const { node, record, clock, kernel } = options;
     this.#clock = clock;
@@ -68,7 +71,8 @@ export class ServedVolume {
         this.#writer.discard(request, at, length, now());
         this.#pump();
       },
-      // Starting it right after a write, when all earlier ones were flushed, made no difference.
+      // Starting the flush early, right after a write when all earlier ones were flushed, made no measurable
+      // difference.
       flush: (request) => {
         this.#writer.flush(request, now());
         this.#pump();
@@ -85,7 +89,7 @@ export class ServedVolume {
   get hasEnded(): boolean {
     return this.#writer.state === 'ended';
   }
-  /** The kernel was answered with an error, after which a file system may refuse all writes. */
+  /** Whether the kernel has received an error, after which a file system may refuse all writes. */
   get hasFailed(): boolean {
     return this.#hasFailed;
   }
@@ -138,7 +142,7 @@ export class ServedVolume {
     this.#pump();
   }
 
-  /** Answered once the writer is serving. Throws if it stops before that. */
+  /** Reads data once the writer is serving. Throws if the writer stops before that. */
   async read(at: number, length: number): Promise<Uint8Array> {
     return (await this.#ask((request) => this.#writer.read(request, at, length, this.#clock.monotonicMs()))).data!;
   }
@@ -151,7 +155,7 @@ export class ServedVolume {
     await this.#ask((request) => this.#writer.flush(request, this.#clock.monotonicMs()));
   }
 
-  /** Returns which copies keep the snapshot. */
+  /** Takes a snapshot, and returns the copies that keep it. */
   async snapshot(about: Uint8Array): Promise<SnapshotAnswer> {
     return (await this.#ask((request) => this.#writer.snapshot(request, about, this.#clock.monotonicMs()))).snapshot!;
   }
@@ -166,15 +170,15 @@ export class ServedVolume {
     });
   }
 
-  /** Closes cleanly, so that the next writer has nothing to wait for. Later requests fail. */
+  /** Closes the writer cleanly, so that the next writer has nothing to wait for. Later requests fail. */
   closeWriter(): void {
     this.#writer.close(this.#clock.monotonicMs());
     this.#pump();
   }
 
   /**
-   * Answers the requests it has read, and reads no more. Faults: VOLUME_BUSY if that takes too long; the volume then
-   * continues.
+   * Stops reading requests, and finishes those already read. Faults: VOLUME_BUSY if that takes too long, in which case
+   * the volume keeps being served.
    */
   async letGo(): Promise<void> {
     this.#isReleasing = true;
@@ -231,7 +235,7 @@ export class ServedVolume {
       else own.reject(new Fault('VOLUME_FAILED', `the volume ${this.id} does not answer: ${error}`, 'later'));
     } else if (error === undefined) {
       this.file.answer(request, data);
-      // The kernel has taken it.
+      // The kernel has copied the data, so the buffer can be reused.
       if (data !== undefined) reuse(data);
     } else {
       this.#hasFailed = true;

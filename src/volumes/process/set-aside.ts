@@ -1,6 +1,6 @@
 /**
- * Copies with writes that the volume in use may not have, in volumes/set-aside/ID/NAME. Nothing here is overwritten, and nothing is deleted
- * until an administrator discards it or the volume is deleted.
+ * Volume copies with writes that the volume in use may lack, in volumes/set-aside/ID/NAME. Nothing here is overwritten,
+ * and nothing is deleted until an administrator discards it or the volume is deleted.
  */
 import { dirname, join } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -18,10 +18,10 @@ export class SetAsideCopies {
   readonly #clock: Clock;
   readonly #copies: string;
   readonly #folder: string;
-  /** By folder. Their files do not change. */
+  /** The cached descriptions of set-aside copies, keyed by folder. Their files never change. */
   #known = new Map<string, SetAside>();
 
-  /** `folder`: `volumes` in the data directory. */
+  /** `folder` is the `volumes` folder in the data directory. */
   constructor({ disk, clock }: Storage, folder: string) {
     this.#disk = disk;
     this.#clock = clock;
@@ -29,7 +29,9 @@ export class SetAsideCopies {
     this.#folder = join(folder, 'set-aside');
   }
 
-  /** The copy must be closed. `cluster`: the one that does not know its writes. Returns where it is now. */
+  /**
+   * Sets a closed copy aside, and returns its new location. `cluster` is the cluster that has no record of its writes.
+   */
   async add(id: string, cluster: string | undefined): Promise<string> {
     const to = join(this.#folder, id, `${new Date(this.#clock.wallMs()).toISOString()}${BY}${cluster ?? ''}`);
     await move(this.#disk, join(this.#copies, id), to);
@@ -40,7 +42,7 @@ export class SetAsideCopies {
     return !name.includes('/') && name.includes(BY) && this.#disk.exists(join(this.#folder, id, name));
   }
 
-  /** It becomes the copy of this node, which must have none. */
+  /** Makes a set-aside copy this node's active copy. The node must not have one. */
   async takeBack(id: string, name: string): Promise<void> {
     await move(this.#disk, join(this.#folder, id, name), join(this.#copies, id));
   }
@@ -48,12 +50,16 @@ export class SetAsideCopies {
   async discard(id: string, name: string): Promise<void> {
     if (!this.has(id, name)) return;
     await deleteCopy(this.#disk, join(this.#folder, id, name));
-    // The record forgets the order once the copy is gone, so it must not come back.
+    // The deletion must be durable. The record drops the discard request once the copy is gone, so the copy must not
+    // reappear.
     await this.#disk.syncFolder(join(this.#folder, id));
-    await this.#disk.removeEmptyFolder(join(this.#folder, id)).catch(() => undefined); // It has others.
+    await this.#disk.removeEmptyFolder(join(this.#folder, id)).catch(() => undefined); // The volume has other set-aside copies.
   }
 
-  /** The volume was deleted. Only the cluster that set a copy aside may discard it; another may simply not know the volume. */
+  /**
+   * Discards the set-aside copies of a deleted volume. Only the cluster that set a copy aside may discard it, because
+   * another cluster may simply not know the volume.
+   */
   async discardAll(id: string, cluster: string): Promise<void> {
     for (const name of await namesIn(this.#disk, join(this.#folder, id))) {
       if (!name.endsWith(BY + cluster)) continue;
@@ -63,7 +69,7 @@ export class SetAsideCopies {
     }
   }
 
-  /** By volume. */
+  /** Lists the set-aside copies, keyed by volume. */
   async list(): Promise<Map<string, SetAside[]>> {
     const all = new Map<string, SetAside[]>();
     const known = new Map<string, SetAside>();
@@ -85,7 +91,10 @@ async function describe(disk: VolumeDisk, folder: string, name: string): Promise
   return { name, writtenAt: new Date(data?.modifiedMs ?? 0).toISOString(), usedBytes: data?.usedBytes ?? 0, facts };
 }
 
-/** After a power cut the copy must not reappear in its old place, since the record has moved on. */
+/**
+ * Moves a folder durably. After a power cut the copy must not reappear in its old location, because the record has
+ * changed since.
+ */
 async function move(disk: VolumeDisk, from: string, to: string): Promise<void> {
   await disk.makeFolder(dirname(to));
   await disk.rename(from, to);

@@ -1,10 +1,10 @@
 /**
- * The snapshots of one copy, beside its files. `cuts/MARK/` has `head`, with JSON in the first 4096 bytes and then the marks,
- * and `data`, with the regions overwritten since, at their offsets. All other regions are still in the copy itself
- * (../replication/snapshot-chain.ts).
+ * The snapshots of one volume copy, stored next to its files. `cuts/MARK/` contains `head`, with JSON in the first 4096
+ * bytes followed by the marks, and `data`, with the regions overwritten since the snapshot, at their offsets. All other
+ * regions are still in the copy itself (../replication/snapshot-chain.ts).
  *
- * A snapshot never blocks a write: if the old content cannot be saved because the disk is full, this node drops the snapshots
- * that need it.
+ * A snapshot never blocks a write. If the old content cannot be saved because the disk is full, this node drops the
+ * snapshots that need it.
  */
 import { join } from 'node:path';
 import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
@@ -20,15 +20,15 @@ import { ReceivedSnapshots } from './received-snapshots.ts';
 import { differences, readRegion, syncFile, writeParts } from './regions.ts';
 
 const HEAD_BYTES = 4096;
-/** Regions in memory while they are copied. */
+/** The maximum number of regions that are held in memory while they are copied. */
 const SAVED_AT_ONCE = 4;
 
-/** What a copy is told of a new snapshot. */
+/** The metadata that a copy receives for a new snapshot. */
 export interface SnapshotAbout {
   name: string;
   /**
-   * The revision of the first record that names the snapshot. Its absence from an older one does not mean that it was
-   * deleted.
+   * The revision of the first record that names the snapshot. Its absence from an older record does not mean that it
+   * was deleted.
    */
   revision: number;
 }
@@ -41,10 +41,10 @@ interface StoredSnapshot extends Snapshot, SnapshotAbout {
 type Marks = readonly (readonly [region: number, mark: number])[];
 
 interface SnapshotFilesOptions {
-  /** Of the copy, in the same folder. */
+  /** The files of the volume copy, in the same folder. */
   files: CopyFiles;
   /**
-   * False if a block differs from what was written, so that damaged data is not saved as valid. `marks` are those of all
+   * Verifies data against its checksums, so that damaged data is not saved as valid. `marks` holds the marks of all
    * regions.
    */
   isRight: (at: number, data: Uint8Array, marks: Float64Array) => boolean;
@@ -52,7 +52,7 @@ interface SnapshotFilesOptions {
 }
 
 export class SnapshotFiles {
-  /** Those taken before this copy was in sync. Reads and deletions here cover them too. */
+  /** The snapshots taken before this copy was in sync. Reads and deletions through this class include them. */
   readonly received: ReceivedSnapshots;
   readonly #disk: VolumeDisk;
   readonly #folder: string;
@@ -82,11 +82,11 @@ export class SnapshotFiles {
     const folder = join(files.folder, 'cuts');
     const stored: StoredSnapshot[] = [];
     for (const name of await namesIn(files.disk, folder)) {
-      // A snapshot holds only what was overwritten since. Next to new files of the copy, it would return their content as its
-      // own.
+      // A snapshot holds only the regions that were overwritten since. If the copy's files are new, it would return
+      // their content as its own, so it is deleted.
       const snapshot = files.stored === undefined ? undefined : await openSnapshot(files.disk, join(folder, name));
       if (snapshot !== undefined) stored.push(snapshot);
-      // Its creation or removal was interrupted.
+      // The snapshot's creation or removal was interrupted.
       else await deleteFolder(files.disk, join(folder, name), 'head');
     }
     const marks = new Float64Array(Math.max(regions, files.stored?.marks.length ?? 0));
@@ -100,8 +100,13 @@ export class SnapshotFiles {
   // ── writes ──────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Called before marks are written: takes a new snapshot, and saves the old content of regions that are about to change.
-   * `then` gets data if the snapshot was taken.
+   * Takes a new snapshot if one is requested, and saves the old content of regions that are about to change. `then`
+   * receives data if the snapshot was taken.
+   *
+   * This must finish before the new marks are written. A region's mark is durable before its data changes, so syncing
+   * the saved regions before their marks guarantees that the old content is durable before it is overwritten. In the
+   * other order, a power cut could leave a snapshot without content that it needs. If a region cannot be saved, the
+   * snapshots that depend on it are dropped and the write proceeds.
    */
   before(note: { marks: Marks; snapshot?: NewSnapshot }, then: (data?: Uint8Array) => void): void {
     if (note.snapshot === undefined && this.#chain.toKeep(note.marks).length === 0) {
@@ -161,7 +166,7 @@ export class SnapshotFiles {
     for (const path of [folder, this.#folder, join(this.#folder, '..')]) await this.#disk.syncFolder(path);
     const data = await this.#disk.open(join(folder, 'data'), 'existing');
     this.#chain.add({ name, revision, mark, marks, isDropped: false, folder, data });
-    // The one before may only have waited for it.
+    // An earlier dropped snapshot may only have been waiting for this one to be removable.
     this.#removeDropped();
   }
 
@@ -201,8 +206,9 @@ export class SnapshotFiles {
   }
 
   /**
-   * The content of a snapshot, in order, without zeros. With `since`: what differs from that older snapshot, zeros too; `since` is its name if it is
-   * still here, and its mark. Faults: VOLUME_CUT when it is not here, or is dropped meanwhile.
+   * Yields the content of a snapshot in order, without zeros. With `since`, yields only the differences from that older
+   * snapshot, including zeros. `since` has the older snapshot's mark, and its name in case it is still stored here.
+   * Faults: VOLUME_CUT if the snapshot is not here, or is dropped meanwhile.
    */
   async *read(name: string, since?: { name: string; mark: number }): AsyncGenerator<Piece, void, void> {
     const snapshot = this.#chain.find(name);
@@ -224,12 +230,12 @@ export class SnapshotFiles {
       const place = this.#chain.placeOf(snapshot, region);
       if (place === undefined) return Buffer.alloc(REGION_BYTES);
       const content = place === 'volume' ? await this.#now(region) : await readRegion(place.data, region);
-      // It may have been overwritten, or moved to another snapshot, while it was read.
+      // The region may have been overwritten, or moved to another snapshot, while it was read.
       if (this.#chain.placeOf(snapshot, region) === place) return content;
     }
   }
 
-  /** The space that each snapshot takes here. */
+  /** Returns the disk space that each snapshot uses on this node. */
   async usedBytes(): Promise<Record<string, number>> {
     const used = this.received.usedBytes;
     for (const { name, folder, isDropped } of this.#chain.all)
@@ -243,7 +249,7 @@ export class SnapshotFiles {
   learn(record: VolumeRecord): void {
     const { snapshots, revision = 0 } = record;
     this.received.learn(record);
-    // An attempt that failed has left other content under the same name, with an older mark.
+    // A failed attempt may have left different content under the same name, with an older mark.
     const isNamed = ({ name, mark }: Snapshot): boolean =>
       snapshots.some((one) => one.id === name && (one.mark ?? 0) <= mark);
     const gone = this.#chain.all.filter(
@@ -287,7 +293,7 @@ export class SnapshotFiles {
 
 const gone = (name: string): Fault => new Fault('VOLUME_CUT', `there is no snapshot ${name} on this node`, 'elsewhere');
 
-/** Of a copy that is not open. */
+/** Lists the snapshots of a copy that is not open. */
 export async function snapshotNamesIn(disk: VolumeDisk, copy: string): Promise<string[]> {
   const names = await ReceivedSnapshots.namesIn(disk, copy);
   for (const mark of await namesIn(disk, join(copy, 'cuts'))) {
@@ -309,7 +315,7 @@ async function openSnapshot(disk: VolumeDisk, folder: string): Promise<StoredSna
   return { name, revision, mark, marks, isDropped: whole === undefined, folder, data };
 }
 
-/** Works on a full disk too. */
+/** Marks a snapshot as dropped by a rename, which also works on a full disk. */
 async function markDropped(disk: VolumeDisk, { folder }: StoredSnapshot): Promise<void> {
   await disk.rename(join(folder, 'head'), join(folder, 'dropped'));
   await disk.syncFolder(folder);

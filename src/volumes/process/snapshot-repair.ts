@@ -1,6 +1,7 @@
 /**
- * Every copy of a volume gets every snapshot of it: a copy that was added, moved, rebuilt, or away when a snapshot was taken fetches it
- * from a node that has it. The leader then finds it in this node's report, and records that (../records/lineage.ts).
+ * Makes sure that every copy of a volume has every snapshot. A copy that was added, moved, rebuilt, or unreachable when
+ * a snapshot was taken fetches it from a node that has it. The leader then sees the snapshot in this node's report, and
+ * records it (../records/lineage.ts).
  * Read next: received-snapshots.ts (the files).
  */
 import { messageOf } from '#src/base/fault.ts';
@@ -17,7 +18,7 @@ const RETRY_MS = 10_000;
 export interface SnapshotRepairOptions {
   clock: Clock;
   records: ReadonlyMap<string, VolumeRecord>;
-  /** Of the copy on this node; undefined if it has none that is open. */
+  /** Returns the snapshots of this node's copy, or undefined if it has no open copy. */
   snapshotsOf: (id: string) => SnapshotFiles | undefined;
   read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<Piece>;
   problems: ProcessProblems;
@@ -26,17 +27,17 @@ export interface SnapshotRepairOptions {
 
 export class SnapshotRepair {
   readonly #options: SnapshotRepairOptions;
-  /** By volume, while it lacks a snapshot: the MiB received since this process started. */
+  /** For each volume that lacks a snapshot, the MiB received since this process started. */
   readonly receivedMiB = new Map<string, number>();
   #timer: Timer | undefined;
-  /** One snapshot at a time. */
+  /** The state of the repair loop, which fetches one snapshot at a time. */
   #state: 'idle' | 'working' | 'working, and due again' | 'stopped' = 'idle';
 
   constructor(options: SnapshotRepairOptions) {
     this.#options = options;
   }
 
-  /** A record has changed, or a copy was opened. */
+  /** Schedules a repair run. Call it when a record has changed or a copy was opened. */
   wake(afterMs = SOON_MS): void {
     if (this.#state === 'working') this.#state = 'working, and due again';
     if (this.#state === 'idle') this.#timer ??= this.#options.clock.after(afterMs, () => void this.#run());
@@ -61,7 +62,10 @@ export class SnapshotRepair {
     else if (state !== 'working') this.wake();
   }
 
-  /** Oldest first, so that only the differences of the next one are sent. A failure does not block the others. */
+  /**
+   * Fetches a volume's missing snapshots, oldest first, so that only the differences are sent for the next. A failure
+   * does not block the others.
+   */
   async #repair(volume: string): Promise<void> {
     const { records, snapshotsOf, read, changed } = this.#options;
     const record = records.get(volume);
@@ -77,7 +81,7 @@ export class SnapshotRepair {
       } catch (error) {
         failure ??= error;
       }
-      // It may have been deleted meanwhile.
+      // The snapshot may have been deleted meanwhile.
       here.learn(records.get(volume) ?? record);
       changed();
     }

@@ -1,6 +1,6 @@
 /**
- * Repairs the marks of a copy whose files come from elsewhere. A backup may have read `marks` before `data`, and a region without a mark
- * counts as zeros: it would be neither compared nor sent to a new copy.
+ * Repairs the marks of a copy whose files come from elsewhere. A backup may have read `marks` before `data`, and a
+ * region without a mark counts as zeros, so its data would be neither compared nor sent to a new copy.
  */
 import { Fault } from '#src/base/fault.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';

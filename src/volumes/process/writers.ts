@@ -1,7 +1,7 @@
 /**
- * The volumes that this node writes: it becomes their writer, exposes each as a block device, mounts it, and unmounts it if
- * it fails.
- * Read next: served-volume.ts (one of them), device.ts, mount-points.ts.
+ * Manages the volumes that this node writes. It claims each as its writer, exposes it as a block device, mounts it, and
+ * unmounts it if it fails.
+ * Read next: served-volume.ts (a single volume), device.ts, mount-points.ts.
  */
 import { join } from 'node:path';
 import { createLoop, pause, type Loop } from '#src/base/loop.ts';
@@ -20,7 +20,10 @@ import { TICK_MS } from '#src/volumes/replication/messages.ts';
 import type { Shares } from '#src/volumes/shared/shares.ts';
 import type { Inherited } from './handover.ts';
 
-/** How many generations one call tries, until the copies know no newer one. The kubelet retries the call. */
+/**
+ * The maximum number of generations that one call tries, until no copy has seen a newer one. The kubelet retries the
+ * call.
+ */
 const GENERATIONS_MAX = 50;
 /** How often the space of deleted files is trimmed. */
 const TRIM_MS = 60 * 60 * 1000;
@@ -28,20 +31,22 @@ const TRIM_MS = 60 * 60 * 1000;
 const PROBE_MS = 3000;
 /** A volume that is recorded as written here is released when nothing here has used it for this long. */
 const UNUSED_MS = 30_000;
-/** The timeout for a closing writer to reach its copies; otherwise they notice by themselves that it is gone. */
+/** The timeout for a closing writer to reach its copies. After that, they detect by themselves that it is gone. */
 export const CLOSE_MS = 5000;
 /** A file system's superblock lies within these first bytes. */
 const FIRST_BYTES = 4096;
-/** A placeholder for the file system type: only this process reads and writes the volume. */
+/** A placeholder file system type for a volume that only this process reads and writes. */
 const LENT = 'lent';
 
 interface Served {
   volume: ServedVolume;
-  /** Undefined while it is made. */
+  /** The loop device, or undefined while it is being set up. */
   device?: string;
   /** The size to which the device and its file system were grown. Unknown after a handover. */
   grownBytes?: number;
-  /** It was inherited and is not probed yet. Requests may have failed under the previous process. */
+  /**
+   * True if the volume was inherited and has not been probed yet. Requests may have failed under the previous process.
+   */
   isUnprobed?: boolean;
 }
 
@@ -55,9 +60,12 @@ const emptyFault = ({ id, copies }: VolumeRecord): Fault => {
   );
 };
 
-/** The kubelet waits 120 s for a call, and should get the reason before that. */
+/**
+ * The timeout for serving a volume. The kubelet waits 120 s for a call, and should get the reason for a failure before
+ * that.
+ */
 export const SERVE_MS = 90_000;
-/** The rest of the volume process. */
+/** The parts of the volume process that the writers use. */
 export interface WritersHost {
   node(): string;
   records: ReadonlyMap<string, VolumeRecord>;
@@ -71,11 +79,11 @@ export interface WritersHost {
   /** Serializes the calls for each volume. */
   inTurn<T>(id: string, work: () => Promise<T>): Promise<T>;
   wantLinks(): void;
-  /** The state of a volume has changed; `busy`: by its writes. */
+  /** Called when the state of a volume has changed. `busy` is called instead if writes caused the change. */
   changed(): void;
   busy(): void;
   log(message: string): void;
-  /** Also logs to the node's log. */
+  /** Logs a message both here and in the node's log. */
   warn(message: string): void;
 }
 
@@ -91,10 +99,10 @@ export class Writers {
   readonly #trimming: Loop;
   #probing: Timer | undefined;
   #doing = '';
-  /** Since when each volume is recorded as written here and is not used. */
+  /** For each unused volume whose record names this node as the writer, the time since which it has been unused. */
   #unusedSinceMs = new Map<string, number>();
 
-  /** `folder`: `volumes` in the data directory. */
+  /** `folder` is the `volumes` folder in the data directory. */
   constructor({ clock, disk, kernel }: Machine, folder: string, host: WritersHost) {
     this.#clock = clock;
     this.#disk = disk;
@@ -161,8 +169,8 @@ export class Writers {
   }
 
   /**
-   * A path that cannot be blocked is reported as a node problem. The volume is withdrawn anyway, unless it is still mounted
-   * there.
+   * Unmounts and blocks a Pod's mount path. A path that cannot be blocked is reported as a node problem. The volume is
+   * withdrawn anyway, unless it is still mounted there.
    */
   async seal(id: string, path: string): Promise<void> {
     try {
@@ -194,14 +202,14 @@ export class Writers {
     });
   }
 
-  /** The record's size, if the volume is mounted here and is not known to have it. */
+  /** Returns the size in the record, if the volume is mounted here and may not have been grown to it yet. */
   missingSize(id: string): number | undefined {
     const [served, bytes = 0] = [this.served.get(id), this.#host.records.get(id)?.bytes];
     const isMountedHere = served?.device !== undefined && !served.volume.hasEnded && this.mounts.of(id) !== undefined;
     return isMountedHere && (served.grownBytes ?? 0) < bytes ? bytes : undefined;
   }
 
-  /** Grows a volume that is mounted here. The caller has the volume's turn. */
+  /** Grows a volume that is mounted here. The caller must be running inside `inTurn` for the volume. */
   async grow(id: string, bytes: number): Promise<void> {
     const staged = this.mounts.of(id);
     const served = this.served.get(id);
@@ -235,8 +243,9 @@ export class Writers {
   }
 
   /**
-   * A release can fail, and a process can end before it has released a lent volume. The record would then keep other nodes from mounting
-   * or repairing that volume for good.
+   * Releases volumes whose record names this node as the writer, but that nothing here has used for a while. A release
+   * can fail, and a process can exit before it has released a volume that it wrote temporarily. The record would then
+   * keep other nodes from ever mounting or repairing that volume.
    */
   #releaseUnused(): void {
     const node = this.#host.node();
@@ -279,7 +288,10 @@ export class Writers {
     await this.#kernel.syncDevice(staged.type === '' ? { device: served.device } : { path: staged.path });
   }
 
-  /** Runs work on a volume that is written here or has no writer; in the latter case this process is the writer meanwhile. */
+  /**
+   * Runs `work` on a volume that is written here or has no writer. In the latter case, this process becomes the writer
+   * temporarily.
+   */
   async lend<T>(id: string, work: (volume: ServedVolume) => Promise<T>): Promise<T> {
     return await this.#host.inTurn(id, async () => {
       const known = this.served.get(id);
@@ -301,7 +313,10 @@ export class Writers {
     return join(this.#folder, 'files', id);
   }
 
-  /** `isUsed`: a Pod has used the volume, whatever an older record says. */
+  /**
+   * Claims a volume, starts its writer, and sets up its device and file system. `isUsed` means that a Pod has used the
+   * volume, even if an older record says otherwise.
+   */
   async #serve(wanted: Omit<StagedVolume, 'published'>, isUsed: boolean, attempt = 1): Promise<void> {
     const { id, path, type, flags } = wanted;
     const record = await this.#claim(id, isUsed, type === LENT);
@@ -328,7 +343,10 @@ export class Writers {
           await this.#kernel.format(loop, type);
         else await this.#kernel.growUnmounted(loop, type, Buffer.from(first), record.bytes);
       }
-      // From now on a new, empty copy means data loss.
+      // Record the volume as used before any Pod gets it. A volume whose first block is blank is normally formatted. If
+      // all copies later lose their files, the volume is blank again, and only this flag distinguishes data loss from a
+      // new volume. Without it, the volume would be formatted silently and the Pod would start on an empty file system.
+      // With it, mounting fails with an error that reports the loss.
       const used = await this.#host.change(id, (now) =>
         now.formatted === true ? undefined : { ...now, formatted: true },
       );
@@ -342,14 +360,15 @@ export class Writers {
       await this.#withdraw(id, true);
       const now = this.#host.records.get(id);
       const isOurs = now?.writer === this.#host.node() && now.generation === record.generation;
-      // No other writer replaced it: the record of a restored cluster is older than the copies.
+      // If the copies report a newer generation although no other writer claimed the volume, the record comes from a
+      // restored cluster and is older than the copies. Retry with a higher generation.
       if (state !== 'replaced' || !isOurs || attempt === GENERATIONS_MAX)
         throw state === 'empty' ? emptyFault(record) : error;
       await this.#serve(wanted, isUsed, attempt + 1);
     }
   }
 
-  /** This node becomes the writer. */
+  /** Records this node as the volume's writer, under a new generation. */
   async #claim(id: string, isUsed: boolean, isLent = false): Promise<VolumeRecord> {
     const record = await this.#host.change(id, ({ isLent: wasLent, ...now }) => {
       if (now.writer !== undefined && now.writer !== this.#host.node() && wasLent !== true && now.shared !== true)
@@ -359,7 +378,7 @@ export class Writers {
       const claimed = { ...now, generation: now.generation + 1, writer: this.#host.node() };
       return { ...claimed, ...(isUsed && { formatted: true }), ...(isLent && { isLent }) };
     });
-    // The answer is the newest record, which may be later than this change.
+    // The response is the newest record, which may already include later changes.
     if (record.writer === this.#host.node()) return record;
     throw new Fault('VOLUME_IN_USE', `another node has just claimed the volume ${id}`, 'later');
   }
@@ -416,7 +435,10 @@ export class Writers {
     this.#doing = doing;
   }
 
-  /** Stops writing a volume here. With `isForced`, even if it is still in use; its users then get errors. */
+  /**
+   * Stops writing a volume on this node. With `isForced`, it does so even if the volume is still in use, and its users
+   * then get errors.
+   */
   async #withdraw(id: string, isForced: boolean): Promise<void> {
     const served = this.served.get(id);
     const staged = this.mounts.of(id);
@@ -424,7 +446,7 @@ export class Writers {
     // A writer that has stopped cannot flush.
     const isDead = served === undefined || served.volume.hasEnded;
     if (isDead) served?.volume.file.close();
-    // An unmount writes nothing while others still have the file system (device.ts).
+    // Sync explicitly, because an unmount writes nothing while other mounts of the file system remain (device.ts).
     else if (!isForced) await this.syncFiles(id);
     if (isForced || isDead) for (const { path } of staged?.published ?? []) await this.seal(id, path);
     if (staged !== undefined) await this.#kernel.unmount(staged.path, ...(isForced || isDead ? ['-l'] : []));
@@ -448,7 +470,7 @@ export class Writers {
     this.#host.problems.ended('mountPoints', target);
   }
 
-  /** Requests made meanwhile wait in the kernel. */
+  /** Takes over the volumes inherited from the previous process. Requests made meanwhile wait in the kernel. */
   async goOn(inherited: readonly Inherited[]): Promise<void> {
     await Promise.all(
       inherited
@@ -457,7 +479,7 @@ export class Writers {
           this.#host
             .inTurn(id, async () => {
               const record = await this.#claim(id, true).catch(async (error: unknown) => {
-                // Pending requests fail. The dead mounts must go, or they would be taken for the new ones.
+                // Pending requests fail. The dead mounts must be removed, or they would be mistaken for the new ones.
                 this.#kernel.closeFuse(descriptor);
                 await this.#withdraw(id, true);
                 throw error;
@@ -468,7 +490,7 @@ export class Writers {
             })
             .catch((error: unknown) => {
               this.#host.log(`${id} is not taken over: ${messageOf(error)}`);
-              // It is mounted again below.
+              // The volume is mounted again below.
               this.served.get(id)?.volume.abandon();
             }),
         ),
@@ -477,11 +499,11 @@ export class Writers {
 
   /** Remounts the volumes of a previous process that was killed. The kubelet restarts their containers. */
   async mountAgain(): Promise<void> {
-    // The homes of shared volumes restart on the next request for their files.
+    // The file servers (homes) of shared volumes are skipped, because they restart on the next request for their files.
     for (const { id } of this.mounts.all.filter(({ path }) => !this.#host.shares.isHomePath(path)))
       await this.#host
         .inTurn(id, async () => {
-          // The kubelet may have unstaged it meanwhile.
+          // The kubelet may have unstaged the volume meanwhile.
           const staged = this.mounts.of(id);
           if (staged === undefined || this.served.has(id)) return;
           await this.#serve(staged, true);

@@ -1,10 +1,13 @@
-/** Which changes of a volume's record a volume process, and one on an agent, may make. Pure. */
+/** Validates the changes that a volume process may make to a volume's record, with stricter rules for agents. Pure. */
 import type { VolumeRecord, VolumeCopy } from '#src/volumes/record.ts';
 
 const isCount = (value: unknown, least: number): value is number =>
   Number.isSafeInteger(value) && Number(value) >= least;
 
-/** Why a process may not make this change; undefined if it may. Only the cluster adds and removes copies. */
+/**
+ * Returns the reason why a volume process may not make this change, or undefined if it may. Only the cluster adds and
+ * removes copies.
+ */
 export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | undefined {
   if (to.id !== before.id || to.wanted !== before.wanted || to.shared !== before.shared)
     return 'the id of a volume, its number of copies and who may use it stay';
@@ -15,7 +18,8 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
   if (!isCount(to.generation, before.generation) || to.generation > before.generation + 1)
     return `the generation does not follow ${before.generation}`;
   const isNewWriter = to.writer !== undefined && to.writer !== before.writer;
-  // A shared volume's home moves, and the copies then refuse the previous writer.
+  // A shared volume's writer may be replaced, because its file server (home) moves. The copies then reject the previous
+  // writer.
   const isHeld = before.writer !== undefined && before.isLent !== true && before.shared !== true;
   if (isNewWriter && isHeld) return `${before.writer} writes it`;
   if (isNewWriter && to.generation === before.generation) return 'a new writer needs a new generation';
@@ -34,8 +38,8 @@ export function refusalOf(before: VolumeRecord, to: VolumeRecord): string | unde
 }
 
 /**
- * Why an agent may not make this change; undefined if it may. It writes the volumes attached to its node. The cluster's own
- * work on volumes is left to servers, unless none can do it (`isNeeded`).
+ * Returns the reason why an agent may not make this change, or undefined if it may. An agent writes the volumes
+ * attached to its node. The cluster's own work on volumes is left to servers, unless none can do it (`isNeeded`).
  */
 export function refusalOfAgent(
   node: string,

@@ -1,6 +1,6 @@
 /**
- * A server corrects the volume records from what the nodes find on their disks: periodically, and before a volume of a
- * restored cluster gets a writer. It also carries out an administrator's choice between two histories.
+ * Corrects the volume records from what the nodes find on their disks. A server does this periodically, and before a
+ * volume of a restored cluster gets a writer. It also carries out an administrator's choice between two histories.
  * Read next: lineage.ts (the rules), reports.ts (the nodes' reports).
  */
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -26,9 +26,15 @@ const OUTDATED = 'outdated';
 export interface Audit {
   /** Corrects all records; runs on the leader. Returns the nodes' reports. */
   audit(awayMs: (node: string) => number): Promise<Rooms>;
-  /** Called when a process wants this record. Faults: VOLUME_UNCOMPARED while the record is older than the copies. */
+  /**
+   * Checks a record change that a volume process requests, before a new writer may start. Faults: VOLUME_UNCOMPARED
+   * while the record is older than the copies.
+   */
   beforeWriter: (id: string, to: VolumeRecord) => Promise<void>;
-  /** Uses or discards the copy that was last set aside on this node. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
+  /**
+   * Uses or discards the copy that was most recently set aside on the given node. Faults: VOLUME_COPIES,
+   * VOLUME_CHANGED.
+   */
   choose(record: VolumeRecord, order: { use: string } | { discard: string }): Promise<void>;
 }
 
@@ -56,7 +62,7 @@ export function createAudit(options: {
       const { records: all } = await records.confirmed();
       if (cluster === undefined) return rooms;
       for (const record of all) {
-        // Nobody needs it yet, so it waits for the newest copy.
+        // No writer needs this volume yet, so wait for unreachable nodes, which may have the newest copy.
         const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < REPLACE_MS);
         if (isAwaited && isOfEarlierCluster(record, cluster)) continue;
         await store(record, corrected(withoutUnusedClones(record, all), rooms, cluster)).catch((error: unknown) =>
@@ -79,7 +85,7 @@ export function createAudit(options: {
       const rooms = await options.rooms();
       const isOld = record.cluster !== undefined || isOutdated(record, factsOf(record, rooms), cluster);
       if (!isOld) return;
-      // The process asks again with the new record.
+      // The record has changed, so the process retries its request with the new record.
       if (await store(record, corrected(record, rooms, cluster))) return;
       throw new Fault('VOLUME_UNCOMPARED', whyUncompared(record, rooms), 'later');
     },
@@ -105,7 +111,10 @@ export function createAudit(options: {
   };
 }
 
-/** An attempt to clone a volume may take its snapshot after another attempt has finished, or after the clone was deleted. */
+/**
+ * Removes clone snapshots that no volume needs. A clone attempt may take its snapshot after another attempt has
+ * finished, or after the clone was deleted.
+ */
 function withoutUnusedClones(record: VolumeRecord, all: readonly VolumeRecord[]): VolumeRecord {
   const isUnused = (name: string): boolean =>
     name.startsWith(cloneName('')) && !all.some(({ id, source }) => source !== undefined && cloneName(id) === name);
@@ -122,7 +131,7 @@ const noneOn = (node: string, all: readonly { node: string }[]): string =>
 const isOfEarlierRelease = (node: string, rooms: Rooms): boolean =>
   rooms.has(node) && rooms.get(node)!.reportsCopies !== true;
 
-/** The record corrected by the nodes' reports; undefined if these are not sufficient yet. Pure. */
+/** Returns the record as corrected by the nodes' reports, or undefined if the reports are not sufficient yet. Pure. */
 export function corrected(
   record: VolumeRecord,
   rooms: Rooms,
@@ -131,7 +140,7 @@ export function corrected(
 ): VolumeRecord | undefined {
   const facts = factsOf(record, rooms);
   const isLate = lateNodes(record, rooms).length > 0;
-  // Such a node would not follow a new epoch.
+  // A node of an earlier release would not follow a new epoch.
   const isMixed = record.copies.some(({ node }) => isOfEarlierRelease(node, rooms));
   if (isOfEarlierCluster(record, cluster) && !isMixed)
     return isLate ? undefined : reconciled(record, facts, cluster, safe);
@@ -173,7 +182,7 @@ function isFirstWriterOfLost(record: VolumeRecord | undefined, to: VolumeRecord)
   return whole.length > 0 && whole.every(({ isEmpty }) => isEmpty === true);
 }
 
-/** Copies from an earlier cluster for which there is no record, by volume. */
+/** Finds the copies from an earlier cluster that have no record, grouped by volume. */
 function unknownCopies(
   all: readonly VolumeRecord[],
   rooms: Rooms,

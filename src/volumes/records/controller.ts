@@ -1,4 +1,4 @@
-/** A server's side of replicated volumes: answers the nodes' requests, and places copies. */
+/** The server side of replicated volumes. It handles the nodes' requests, and places copies. */
 import { askEach } from '#src/base/ask-each.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -19,17 +19,19 @@ const GIBIBYTE = 1024 ** 3;
 
 export interface VolumesController extends Omit<Audit, 'beforeWriter'> {
   /**
-   * `node` is the caller. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE, VOLUME_ROOM, VOLUME_RIGHTS
-   * for an agent.
+   * Handles a request from the node `node`. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED, VOLUME_CHANGE, VOLUME_NO_NODE,
+   * VOLUME_ROOM, and VOLUME_RIGHTS for an agent.
    */
   answer(node: string, question: Question): Promise<unknown>;
-  /** Replaces copies on nodes that have been away for long. Runs on the leader. */
+  /** Replaces copies on nodes that have been unreachable for a long time. Runs on the leader. */
   mend(awayMs: (node: string) => number): Promise<void>;
   /** Carries out an administrator's command. Faults: VOLUME_UNKNOWN, VOLUME_COPIES, VOLUME_CHANGED. */
   order(id: string, wanted: CopiesOrder): Promise<VolumeRecord>;
   /** Asks the volume's writer to compare the in-sync copies. Faults: VOLUME_COPIES, VOLUME_CHANGED. */
   verify(record: VolumeRecord): Promise<void>;
-  /** Each node's report; nodes that do not answer are missing. With `nodes`, only these are asked. */
+  /**
+   * Collects each node's storage report. Nodes that do not respond are missing. With `nodes`, only those are queried.
+   */
   rooms(nodes?: readonly string[]): Promise<Map<string, Room>>;
 }
 
@@ -37,7 +39,7 @@ export function createVolumesController(options: {
   records: VolumeRecords;
   /** This cluster's id, which changes with a recovery or restore. */
   cluster?: string;
-  /** By the names of nodes. */
+  /** The connections to other nodes, addressed by node name. */
   peers: Pick<Peers, 'request'>;
   zoneOf: (node: string) => string | undefined;
   isAgent: (node: string) => boolean;
@@ -70,8 +72,8 @@ export function createVolumesController(options: {
     const there = known.find((one) => one.id === id);
     if (there !== undefined) return there;
     const found = await rooms();
-    // It was created after the state from which the cluster was restored. A record without a cluster id is compared with the
-    // copies.
+    // Nodes may already have copies if the volume was created after the state from which the cluster was restored. The
+    // record then gets no cluster id, so that it is compared with the copies.
     const isKnown = [...found.values()].some(({ states }) => (states[id]?.copy?.even ?? 0) > 0);
     const all = placesOf(found);
     const chosen = choosePlaces(all, { bytes, count: copies, first: node });
@@ -101,11 +103,11 @@ export function createVolumesController(options: {
     return await records.create(record);
   }
 
-  /** No server can host volumes, so agents make, fill and delete them. */
+  /** Whether no server can host volumes, so that agents must create, fill and delete them. */
   const areAgentsNeeded = ({ places: known }: VolumesState): boolean =>
     ![...known].some(([name, { address }]) => address !== undefined && !options.isAgent(name));
 
-  /** Only a refusal needs a quorum. */
+  /** Checks an agent's permission. The local state is enough to grant it, and only a denial needs a quorum read. */
   async function mayOpen(right: AgentRight): Promise<boolean> {
     const holds = (state: VolumesState): boolean =>
       right === 'sources'
@@ -115,7 +117,7 @@ export function createVolumesController(options: {
     return holds(records.local()) || holds(await records.confirmed());
   }
 
-  /** A compromised machine must not reach the volumes of others. */
+  /** Rejects requests that an agent may not make. A compromised machine must not reach the volumes of others. */
   async function refuseAgent(node: string, question: Question): Promise<void> {
     const state = await records.confirmed();
     const isNeeded = areAgentsNeeded(state);
@@ -135,7 +137,10 @@ export function createVolumesController(options: {
     if (why !== undefined) refuse(why);
   }
 
-  /** A node wants to replace a shared volume's home, which it cannot reach. Other nodes may still reach it. */
+  /**
+   * Rejects the takeover of a shared volume whose file server (home) is still serving. The requesting node cannot reach
+   * that server, but other nodes may.
+   */
   async function checkHome({ id, to }: Extract<Question, { change: object }>['change']): Promise<void> {
     const before = records.localRecord(id);
     const home = before?.writer;
@@ -224,7 +229,10 @@ export function createVolumesController(options: {
   };
 }
 
-/** A copy is removed only in favour of one that its node has confirmed. Faults: VOLUME_COPIES. */
+/**
+ * Applies an administrator's command to add or remove a copy. A copy is removed only if another one has been confirmed
+ * by its node. Faults: VOLUME_COPIES.
+ */
 export function ordered(
   stored: VolumeRecord,
   order: CopiesOrder,

@@ -1,11 +1,14 @@
 /**
- * Compares the record of a volume with what its copies hold. After `kontiki recover` or a restored snapshot the record can be
- * older than the bytes, and the volume can continue from a copy that lacks writes that another has. Each such start begins an
- * *epoch*, and a lineage says how much of the earlier epochs it contains. So a copy can tell whether overwriting it would
- * lose anything. Pure.
+ * Compares the record of a volume with what its copies hold. Pure.
  *
- * Amounts of history are `even` marks (../replication/core.ts): a copy that has a flushed write which another lacks has the
- * higher one.
+ * After `kontiki recover` or a restored cluster snapshot, the record can be older than the data, and the volume can
+ * continue from a copy that lacks writes that another copy has. Each such restart begins an *epoch*, and the lineage
+ * records how much of each earlier epoch the volume contains. A copy may be overwritten only if all of its flushed
+ * writes are within that lineage. Without epochs, a returning copy from an abandoned history would look like one that
+ * is merely behind, and a resync would destroy the only copy of its writes.
+ *
+ * Amounts of history are measured in `even` marks (../replication/core.ts). A copy that has a flushed write that
+ * another lacks has the higher mark.
  */
 import { isForBackup, type Lineage, type VolumeCopy, type VolumeRecord } from '#src/volumes/record.ts';
 import { firstMark } from '#src/volumes/replication/messages.ts';
@@ -13,7 +16,7 @@ import { isInStep, UNKNOWN } from '#src/volumes/replication/proof.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
 
 export const COPIES_MAX = 3;
-/** Older epochs are forgotten. A copy from one of them is set aside. */
+/** The maximum number of epochs in a lineage. Older ones are forgotten, and a copy from one of them is set aside. */
 const EPOCHS_MAX = 32;
 /** The lineage of a volume that has never continued from an older state. */
 const FIRST: Lineage = { epoch: '', generation: 0, earlier: [] };
@@ -21,32 +24,32 @@ const FIRST: Lineage = { epoch: '', generation: 0, earlier: [] };
 /** The state stored in a copy's files. */
 export interface CopyFacts {
   bytes: number;
-  /** The newest writer that it has accepted. */
+  /** The newest writer generation that the copy has accepted. */
   generation: number;
-  /** 0: it has never been complete. */
+  /** The copy's `even` mark, or 0 if it has never been complete. */
   even: number;
-  /** As in its header (../replication/copy.ts). Absent in copies of earlier releases. */
+  /** The `floor` mark in the copy's header (../replication/copy.ts). Absent in copies of earlier releases. */
   floor?: number | undefined;
-  /** Its files or its node have another identity than when it was last in sync. */
+  /** True if the copy's files or its node have a different identity than when it was last in sync. */
   isMoved?: boolean;
-  /** The cluster whose record it last agreed with. Absent in copies of earlier releases. */
+  /** The cluster whose record the copy last agreed with. Absent in copies of earlier releases. */
   cluster?: string | undefined;
   lineage?: Lineage | undefined;
   shared?: boolean | undefined;
-  /** Names of the snapshots that it holds. */
+  /** The names of the snapshots that the copy holds. */
   cuts: string[];
 }
 
-/** By node. Nodes that do not answer are missing. */
+/** The metadata of a volume's copies, keyed by node. Nodes that do not respond are missing. */
 export type Facts = ReadonlyMap<string, CopyFacts>;
 
-/** The record is from before a recovery or restore, and has not been compared with the copies yet. */
+/** Whether the record is from before a recovery or restore, and has not been compared with the copies yet. */
 export const isOfEarlierCluster = (record: VolumeRecord, cluster: string | undefined): boolean =>
   cluster !== undefined && (record.cluster ?? cluster) !== cluster;
 
 const epochsOf = ({ epoch, earlier }: Lineage): Lineage['earlier'] => [...earlier, { epoch, even: Infinity }];
 
-/** The epochs whose writes the copy has; for the last one, up to which mark. */
+/** Returns the epochs whose writes the copy has, with the mark up to which it has those of the last one. */
 function historyOf({ lineage = FIRST, even }: CopyFacts): Lineage['earlier'] {
   const epochs = epochsOf(lineage);
   const last = epochs.findIndex((one) => even <= one.even);
@@ -54,8 +57,8 @@ function historyOf({ lineage = FIRST, even }: CopyFacts): Lineage['earlier'] {
 }
 
 /**
- * False if the copy may have flushed writes that the volume, as the record has it, does not contain: it must be set aside. `record` is of
- * the present cluster.
+ * Whether all of a copy's flushed writes are part of the volume's recorded history. If not, the copy must be set aside.
+ * `record` must belong to the current cluster.
  */
 export function isKnown(facts: CopyFacts, record: VolumeRecord, node: string, safe: Safeguards = SAFEGUARDS): boolean {
   if (facts.even === 0) return true;
@@ -63,17 +66,21 @@ export function isKnown(facts: CopyFacts, record: VolumeRecord, node: string, sa
   const epochs = epochsOf(lineage);
   const { epoch } = facts.lineage ?? FIRST;
   const last = historyOf(facts).at(-1)!;
-  // Only a comparison or a writer of this epoch can have called it in sync. Earlier releases write copies without recording
-  // the epoch.
+  // Only a comparison or a writer of this epoch can have marked the copy as in sync. Earlier releases write copies
+  // without recording the epoch.
   if (record.copies.some((copy) => copy.node === node && copy.state === 'whole'))
     return facts.cluster === undefined || epochs.some((one) => one.epoch === last.epoch);
   const isContained = epochs.some((one) => one.epoch === last.epoch && last.even <= one.even);
-  // Marks of a future generation would be mistaken for that generation's writes.
+  // A copy with a generation from the future is rejected, because its marks would be mistaken for that generation's
+  // writes.
   const newest = epoch === lineage.epoch ? record.generation : lineage.generation;
   return safe.isKnown(isContained && facts.generation <= newest);
 }
 
-/** True if the copies show that this record, which claims to be of the present cluster or of none, is older than they are. */
+/**
+ * Whether the copies show that a record is older than they are, although it claims to belong to the current cluster or
+ * to none.
+ */
 export function isOutdated(record: VolumeRecord, facts: Facts, cluster: string): boolean {
   return [...facts].some(([node, copy]) => {
     if (copy.even === 0) return false;
@@ -84,9 +91,13 @@ export function isOutdated(record: VolumeRecord, facts: Facts, cluster: string):
 }
 
 /**
- * The record of an earlier cluster, corrected by the copies: the volume continues from the newest one, with the largest size.
- * Copies that do not answer are marked as behind, and check themselves when they return. Undefined if no answering copy has
- * what the record knows was written.
+ * Corrects the record of an earlier cluster from the copies. The volume continues from the newest copy, with the
+ * largest size.
+ *
+ * A volume that held data must never restart from a copy that lacks writes that the record knows about. If no
+ * responding copy has them, this returns undefined and the volume waits, because continuing would silently roll it
+ * back. Otherwise a new epoch begins with a generation above every reported one, which fences writers from before the
+ * restore. Copies that do not respond are marked as behind, and check themselves against the lineage when they return.
  */
 export function reconciled(
   record: VolumeRecord,
@@ -95,7 +106,7 @@ export function reconciled(
   safe: Safeguards = SAFEGUARDS,
 ): VolumeRecord | undefined {
   const { epoch } = record.lineage ?? FIRST;
-  // A volume that is still to be filled is cleared first, whatever its copies have by now.
+  // A volume that still has to be filled is cleared first, so the current content of its copies is ignored.
   const written = record.source === undefined ? [...facts].filter(([, { even }]) => even > 0) : [];
   // Copies from a history that was abandoned before this record come last.
   const isInLine = ([node, copy]: [string, CopyFacts]): number =>
@@ -119,7 +130,10 @@ export function reconciled(
   return { ...nextEpoch({ ...record, cluster, generation }, basis), bytes, copies };
 }
 
-/** The volume continues from a copy that was set aside on this node. The copies in use then have unknown writes, and are set aside in turn. */
+/**
+ * Makes the volume continue from a copy that was set aside on this node. The copies in use then have writes outside the
+ * lineage, and are set aside in turn.
+ */
 export function withSetAside(stored: VolumeRecord, node: string, aside: CopyFacts & { name: string }): VolumeRecord {
   const { mismatch: _ofOtherHistory, ...record } = stored;
   const generation = Math.max(record.generation, aside.generation);
@@ -128,14 +142,14 @@ export function withSetAside(stored: VolumeRecord, node: string, aside: CopyFact
     ...nextEpoch({ ...record, generation }, aside),
     bytes: Math.max(record.bytes, aside.bytes),
     copies: [{ ...chosen!, from: aside.name }, ...others],
-    // The next backup must not build on the other history.
+    // Backup snapshots are dropped, because the next backup must not build on the other history.
     snapshots: record.snapshots
       .filter(({ id, nodes }) => !isForBackup(id) && nodes !== undefined)
       .map((snapshot) => ({ ...snapshot, nodes: aside.cuts.includes(snapshot.id) ? [node] : [] })),
   };
 }
 
-/** Increments the generation, which fences earlier writers. */
+/** Starts a new epoch and increments the generation, which fences earlier writers. */
 function nextEpoch(record: VolumeRecord, basis: CopyFacts | undefined): VolumeRecord {
   const { cluster = '', revision = 0, generation } = record;
   const earlier = basis === undefined ? [] : historyOf(basis).slice(-EPOCHS_MAX);
@@ -146,7 +160,10 @@ function nextEpoch(record: VolumeRecord, basis: CopyFacts | undefined): VolumeRe
   };
 }
 
-/** These are in sync. The record's other copies stay, up to the desired number, and are compared in full. */
+/**
+ * Lists the nodes in `whole` as in sync. The record's other copies are kept, up to the desired number, and are compared
+ * in full.
+ */
 function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[] {
   const others = record.copies.filter(({ node }) => !whole.includes(node));
   return [
@@ -155,7 +172,10 @@ function copiesWith(record: VolumeRecord, whole: readonly string[]): VolumeCopy[
   ].slice(0, Math.min(COPIES_MAX, Math.max(record.wanted, whole.length)));
 }
 
-/** A record for copies of a volume that was made after the state from which the cluster was restored. It is still to be reconciled. */
+/**
+ * Builds a record for the copies of a volume that was created after the state from which the cluster was restored. The
+ * record still has to be reconciled.
+ */
 export function recordOfFound(id: string, facts: Facts): VolumeRecord {
   const copies = [...facts.keys()].slice(0, COPIES_MAX).map((node): VolumeCopy => ({ node, state: 'whole' }));
   const { bytes, cluster = '', shared } = [...facts.values()][0]!;
@@ -174,8 +194,8 @@ export function recordOfFound(id: string, facts: Facts): VolumeRecord {
 }
 
 /**
- * The record corrected by what the nodes found on their disks: an empty or outdated copy is not in sync, and a snapshot is
- * listed where its files are. All `facts` were collected under this revision of the record.
+ * Corrects a record from what the nodes found on their disks. An empty or outdated copy is not in sync, and a snapshot
+ * is listed on the nodes that have its files. All `facts` must have been collected under this revision of the record.
  */
 export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = SAFEGUARDS): VolumeRecord {
   const whole = record.copies.filter(({ state }) => state === 'whole');
@@ -185,7 +205,10 @@ export function audited(record: VolumeRecord, facts: Facts, safe: Safeguards = S
     .toSorted((a, b) => b.even - a.even || Number(a.isMoved === true) - Number(b.isMoved === true));
   const isEmpty = (copy: VolumeCopy): boolean =>
     safe.isFoundEmpty(evenOf(copy) === 0 && record.formatted === true && copy.from === undefined);
-  // While there is a writer, only it marks copies as behind. The last in-sync ones stay, since their files may be put back.
+  // While there is a writer, only the writer may mark copies as behind, because it decides which copies a flush waits
+  // for. The last in-sync copies are never marked as behind, even if their files are missing. The record would
+  // otherwise name no copy that has the data, and an administrator may still put the files back. Such copies are only
+  // flagged with `isEmpty`.
   const mayDemote = record.writer === undefined && whole.some((copy) => !isEmpty(copy));
   const copies = record.copies.map((copy): VolumeCopy => {
     const own = facts.get(copy.node);

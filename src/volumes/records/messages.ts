@@ -1,14 +1,17 @@
-/** What a node asks the cluster about replicated volumes, and what it reports of its copies. For an agent a server answers. */
+/**
+ * The requests that a node sends to the cluster about replicated volumes, and its reports about its copies. An agent's
+ * requests are handled by a server.
+ */
 import type { VerifyProgress, VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyFacts } from './lineage.ts';
 
 export const ASK_METHOD = 'volumes.ask';
-/** The method that a server calls on each node with a volume process. */
+/** The method by which a server requests the storage report of each node that has a volume process. */
 export const ROOM_METHOD = 'volumes.room';
 
 export type Question =
   | { change: { id: string; revision: number; to: VolumeRecord } }
-  /** Returns the existing volume if there is one with this id. `node` is the preferred place for the first copy. */
+  /** Creates a volume, or returns the existing one with this id. `node` is the preferred node for the first copy. */
   | {
       create: {
         id: string;
@@ -21,79 +24,88 @@ export type Question =
     }
   | { remove: string }
   | { record: string }
-  /** Everything that concerns the calling node. */
+  /** Requests all records and peer addresses that concern the calling node. */
   | { look: true }
   | { place: VolumePlace }
-  /** Answered with `{ isAllowed }`. */
+  /** Checks an agent's permission. The response is `{ isAllowed }`. */
   | { mayOpen: AgentRight };
 
-/** Whether this agent may open this volume on other nodes; 'sources': whether agents may read the sources of new volumes. */
+/**
+ * A permission to check: that an agent may open a volume on other nodes or, with 'sources', that agents may read the
+ * sources of new volumes.
+ */
 export type AgentRight = { node: string; id: string } | 'sources';
 
 export interface News {
   records: VolumeRecord[];
-  /** HOST:PORT of the processes, by node. */
+  /** The HOST:PORT of the volume processes, keyed by node. */
   peers: Record<string, string>;
-  /** Its id. Servers of earlier releases do not name it. */
+  /** The cluster's id. Servers of earlier releases omit it. */
   cluster?: string | undefined;
 }
 
-/** The process's report about one volume. */
+/** The volume process's report about one volume. */
 export interface CopyState {
   /** Bytes that the copy on this node takes on its disk. */
   used?: number;
-  /** Bytes that each snapshot takes beside it. */
+  /** The bytes that each snapshot uses in addition to the copy. */
   cuts?: Record<string, number>;
-  /** The progress of fetching the snapshots that it lacks. */
+  /** The progress of fetching the snapshots that the copy lacks. */
   receivedMiB?: number;
-  /** What the files of that copy say. */
+  /** The metadata in the copy's files. */
   copy?: CopyFacts;
-  /** Of the record with which the copy was last compared; absent: no record names it. */
+  /** The revision of the record with which the copy was last compared. Absent if no record names the copy. */
   revision?: number;
   /** Why the copy cannot be opened. */
   trouble?: string;
   setAside?: SetAside[];
-  /** Bytes of a removed copy: they become free when they are needed. */
+  /** The bytes used by a removed copy, which are freed when they are needed. */
   removed?: number;
-  /** Of the writer: regions of 1 MiB that each copy lacks. */
+  /** Reported by the writer: the number of 1 MiB regions that each copy lacks. */
   missing?: Record<string, number>;
-  /** Of the writer. */
+  /** The state of the writer, if this node writes the volume. */
   state?: string;
-  /** Of the writer, while it carries out `kontiki volume verify`. */
+  /** The writer's progress while it carries out `kontiki volume verify`. */
   verifying?: VerifyProgress | undefined;
 }
 
 /** A copy with writes that the volume in use may not have. */
 export interface SetAside {
   name: string;
-  /** ISO 8601: its last write. */
+  /** The time of the copy's last write, in ISO 8601. */
   writtenAt: string;
   usedBytes: number;
-  /** Undefined if it is damaged. */
+  /** The copy's metadata, or undefined if it is damaged. */
   facts: CopyFacts | undefined;
 }
 
 export interface Room {
-  /** Nodes of earlier releases say nothing about the files of their copies. */
+  /** Whether the report describes the files of the node's copies. Nodes of earlier releases do not report them. */
   reportsCopies?: boolean;
   freeBytes: number;
   states: Record<string, CopyState>;
 }
 
-/** The value of `mark` when the cluster's last volume is gone, but nodes still run processes. */
+/** The value of `mark` when the cluster's last volume has been deleted, but nodes still run volume processes. */
 export const UNUSED = 'unused';
 
-/** The cluster, as a node asks it. */
+/** A node's interface to the cluster for volume requests. */
 export interface VolumesCluster {
-  /** Changes with every record and place; undefined: the cluster has no such volumes, nor a claim for one, nor processes. */
+  /**
+   * Returns a token that changes with every change to a record or a process address. Undefined if the cluster has no
+   * replicated volumes, no claim for one and no volume processes.
+   */
   mark(): string | undefined;
   ask(question: Question): Promise<unknown>;
 }
 
-/** A node's process, or why it has none. If neither is set, it exited when the cluster's last volume was gone. */
+/**
+ * The address of a node's volume process, or the reason why it has none. If neither is set, the process exited after
+ * the cluster's last volume was deleted.
+ */
 export interface VolumePlace {
-  /** HOST:PORT at which the processes of other nodes find it. */
+  /** The HOST:PORT at which the volume processes of other nodes reach this one. */
   address?: string;
-  /** What the machine lacks. */
+  /** A description of what the host lacks to run a volume process. */
   missing?: string;
 }

@@ -1,12 +1,15 @@
-/** Which nodes get the copies of a volume, which copies may be removed, and what the loss of a node would cost. Pure. */
+/**
+ * Decides which nodes get the copies of a volume, which copies may be removed, and what the loss of a node would cost.
+ * Pure.
+ */
 import { Fault } from '#src/base/fault.ts';
 import { isForBackup, mismatchOf, type VolumeRecord, type VolumeCopy } from '#src/volumes/record.ts';
 import { COPIES_MAX } from './lineage.ts';
 
-/** A copy whose node is away for this long is recreated on another one. */
+/** A copy whose node has been unreachable for this long is recreated on another node. */
 export const REPLACE_MS = 600_000;
 
-/** A node whose process can host copies. */
+/** A node whose volume process can host copies. */
 export interface Place {
   node: string;
   /** The free space of its disk, minus what its other copies may still grow to. */
@@ -15,8 +18,8 @@ export interface Place {
 }
 
 /**
- * The best places for further copies: first the node of the Pod, then one in each zone, then the emptiest disks. Fewer than `count` where
- * others have no space.
+ * Chooses the best nodes for further copies: first the Pod's node, then one in each zone, then the emptiest disks.
+ * Returns fewer than `count` if the other nodes have no space.
  */
 export function choosePlaces(
   places: readonly Place[],
@@ -38,8 +41,8 @@ export function choosePlaces(
 }
 
 /**
- * A volume's copies after checking their nodes; undefined if nothing changes. `awayMs` is 0 for a live node, and Infinity for
- * one that has left the cluster. A copy that may return stays until it has a replacement.
+ * Returns a volume's copies after replacing those on lost nodes, or undefined if nothing changes. `awayMs` is 0 for a
+ * live node, and Infinity for one that has left the cluster. A copy that may return is kept until it has a replacement.
  */
 export function repairedCopies(
   record: VolumeRecord,
@@ -49,10 +52,12 @@ export function repairedCopies(
   const isLost = ({ node }: VolumeCopy): boolean => awayMs(node) >= REPLACE_MS;
   // If only lost copies have the data, wait for them.
   if (!copies.some((copy) => copy.state === 'whole' && copy.isEmpty !== true && !isLost(copy))) return undefined;
-  // A writer waits for in-sync copies until it has marked one as behind itself.
+  // An in-sync copy is not removed while there is a writer, because the writer waits for it until the writer itself has
+  // marked it as behind.
   const mayGo = (copy: VolumeCopy): boolean => isLost(copy) && (copy.state === 'behind' || writer === undefined);
   const firm = copies.filter((copy) => !mayGo(copy));
-  // It stays beside its replacement, which fetches these snapshots when it is back.
+  // A lost copy that has the only instance of a snapshot is kept next to its replacement, which fetches the snapshot
+  // when that node returns.
   const staying = new Set(firm.map(({ node }) => node));
   const isNeeded = ({ node }: VolumeCopy): boolean =>
     awayMs(node) !== Infinity &&
@@ -74,12 +79,15 @@ export function repairedCopies(
 }
 
 /**
- * An administrator's command: add a copy on a node (empty for the best one), or remove one; with `force` even if snapshots
- * are lost.
+ * An administrator's command to add a copy on a node ('' for the best one) or to remove one. With `force`, a copy is
+ * removed even if snapshots are lost.
  */
 export type CopiesOrder = { add: string; remove?: undefined } | { remove: string; force?: boolean };
 
-/** Users' snapshots that no other copy has on a node that `isThere`. Those of backups only make the next backup smaller. */
+/**
+ * Returns the users' snapshots on a node that no other copy on a reachable node has. Backup snapshots are ignored,
+ * because they only make the next backup smaller.
+ */
 export function lastSnapshotsOn(
   { copies, snapshots }: VolumeRecord,
   node: string,
@@ -92,7 +100,10 @@ export function lastSnapshotsOn(
   );
 }
 
-/** The resulting record. `places` are the nodes that answer. Faults: VOLUME_COPIES with the reason. */
+/**
+ * Returns the record after adding or removing a copy. `places` lists the nodes that respond. Faults: VOLUME_COPIES with
+ * the reason.
+ */
 export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: readonly Place[]): VolumeRecord {
   const { copies, wanted, bytes, snapshots } = record;
   const refuse = (why: string): never => {
@@ -117,7 +128,7 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
     const kept = without.filter(({ id, nodes }) => nodes?.length !== 0 || !isForBackup(id));
     const { mismatch: _before, ...rest } = record;
     const mismatch = mismatchOf({ ...record, copies: left });
-    // The copies that are left may be equal.
+    // Request a new verification, because the remaining copies may be equal.
     const recheck = mismatch && { mismatch, verifyRequest: (record.verifyRequest ?? 0) + 1 };
     return { ...rest, ...recheck, copies: left, wanted: left.length, snapshots: kept };
   }
@@ -139,7 +150,7 @@ export function orderedCopies(record: VolumeRecord, order: CopiesOrder, places: 
   return { ...record, copies: next, wanted: Math.max(wanted, next.length) };
 }
 
-/** What users should know of a volume's copies. `isThere`: the node answers for its copy. */
+/** Describes for users what the loss of a node would cost. `isThere` tells whether a node has confirmed its copy. */
 export function costOfLoss(record: VolumeRecord, isThere: (node: string) => boolean): string {
   const { copies, wanted } = record;
   const whole = copies.filter(({ state, isEmpty }) => state === 'whole' && isEmpty !== true);

@@ -1,6 +1,6 @@
 /**
- * A node's client for its volume process: starts it once the cluster has replicated volumes, sends it the records, and
- * forwards its requests to the cluster. The process outlives the node.
+ * A node's client for its volume process. It starts the process once the cluster has replicated volumes, sends it the
+ * records, and forwards its requests to the cluster. The process outlives the node.
  */
 import { Backoff } from '#src/base/backoff.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -42,19 +42,27 @@ const PROCESS_HANGS: ProblemKind = {
 };
 
 const PING_MS = 5000;
-/** Counted, not timed: a node that was paused itself has not read the responses. */
+/**
+ * The number of unanswered pings after which the process counts as hung. Pings are counted rather than timed, because a
+ * node that was itself paused has not read the responses.
+ */
 const UNANSWERED_MAX = 3;
 /** The polling interval for `mark`, which is very cheap. */
 const POLL_MS = 500;
 /**
- * The same while the cluster has no volumes. Most nodes wake each second anyway; twice as often would raise an idle node's
- * CPU use.
+ * The polling interval while the cluster has no volumes. Most nodes wake up every second anyway, and polling twice as
+ * often would raise an idle node's CPU use.
  */
 const UNUSED_POLL_MS = 1000;
-/** FUSE may become available later. Each attempt starts a process, so they back off. */
+/**
+ * The delay before starting the process is retried, because FUSE may become available later. Each attempt starts a
+ * process, so retries back off.
+ */
 const RETRY_MS = 15_000;
 const RETRY_MS_MAX = 900_000;
-/** The port that the process was given may be in use. */
+/**
+ * How long to wait for the process to listen on its configured port, which may be in use, before any port is accepted.
+ */
 const PORT_MS = 3000;
 /** The process exits when the cluster has had no volumes for this long, and no removed copy is kept here. */
 const UNUSED_MS = 5 * 60_000;
@@ -80,12 +88,12 @@ export function createProcessClient(options: {
   clock: Clock;
   log: Log;
   nodeName: string;
-  /** Of the node's data directory. */
+  /** The incarnation of the node's data directory. */
   incarnation?: string;
-  /** The address at which other nodes reach this machine, and the port of the process; 0: any. */
+  /** The address at which other nodes reach this machine. `port` is the port of the volume process, or 0 for any. */
   host: string;
   port: number;
-  /** PEM, of the links between nodes. */
+  /** Returns the PEM certificates for the links between nodes. */
   certificates: () => { ca: string; cert: string; key: string };
 }): ProcessClient {
   const { cluster, clock, nodeName } = options;
@@ -93,17 +101,17 @@ export function createProcessClient(options: {
   let link: VolumeProcessLink | undefined;
   let retryMs = 0;
   const backoff = new Backoff({ firstMs: RETRY_MS, maxMs: RETRY_MS_MAX });
-  /** What the process was told last. */
+  /** The mark and the certificate that were last sent to the process. */
   let lastSent: { mark?: string | undefined; certificate?: string } = {};
   let portTimer: Timer | undefined;
-  /** Processes that were asked to hand over. If one is still there, the handover failed. */
+  /** The programs that were asked to hand over. If one is still running, its handover failed. */
   const replaced = new Set<string | undefined>();
   let isGivingWay = false;
-  /** The process of an earlier release says nothing about the files of its copies. */
+  /** Whether the process runs this release. A process of an earlier release does not report the files of its copies. */
   let isOwnRelease = true;
   let place = '';
   let records: readonly VolumeRecord[] = [];
-  /** Undefined until the process has reported. */
+  /** The last reported state of each volume, or undefined until the process has reported. */
   let states: Record<string, CopyState> | undefined;
   let unusedSinceMs: number | undefined;
   let isResting = false;
@@ -120,7 +128,7 @@ export function createProcessClient(options: {
     log.problems.ended(PROCESS_HANGS);
   }
 
-  /** Runs while there is a connection. The process of an earlier release does not know this request. */
+  /** Pings the process periodically while it is connected. A process of an earlier release does not support pings. */
   function ping(): void {
     pingTimer = undefined;
     if (link === undefined || !isOwnRelease) takeReport({});
@@ -170,11 +178,14 @@ export function createProcessClient(options: {
     setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
       log.debug('the others do not know the process yet', { error: messageOf(error) });
       link?.close();
-      link = undefined; // All is told again.
+      link = undefined; // Reconnecting sends everything again.
     });
   }
 
-  /** The process may run an older release than this upgraded node. Its volumes keep working during the handover. */
+  /**
+   * Requests a handover if the process runs a different release than this upgraded node. Its volumes keep working
+   * during the handover.
+   */
   function requestHandover(running: string | undefined): void {
     const { id, command } = options.process.program;
     isOwnRelease = running === id;
@@ -193,7 +204,8 @@ export function createProcessClient(options: {
         closed() {
           link = undefined;
           states = undefined;
-          // Its successor has all volumes, and Pods wait until it knows the cluster.
+          // After a handover, reconnect at once. The successor has all volumes, and Pods wait until it has received the
+          // records.
           if (isGivingWay) loop.soon(0);
           else log.warn('the volume process has ended', {}, PROCESS_DIES);
           isGivingWay = false;
@@ -217,11 +229,11 @@ export function createProcessClient(options: {
     }
   }
 
-  /** The cluster has no volumes. Returns true if this node needs no process. */
+  /** Stops the process once the cluster has had no volumes for a while. Returns true if this node needs no process. */
   async function rest(): Promise<boolean> {
     unusedSinceMs ??= clock.monotonicMs();
     if (link === undefined && !isResting) {
-      // A process from before may still be running.
+      // A process from an earlier run of the node may still be running.
       const { peers } = (await cluster.ask({ look: true })) as News;
       isResting = peers[nodeName] === undefined;
       if (isResting) log.problems.ended(NO_PROCESS);
@@ -251,7 +263,7 @@ export function createProcessClient(options: {
     if (lastSent.mark === mark) return;
     const asking = link;
     const news = (await cluster.ask({ look: true })) as News;
-    // The process has ended meanwhile.
+    // The process has exited meanwhile.
     if (link !== asking) return;
     records = news.records;
     link.send({ peers: news.peers });
@@ -287,8 +299,9 @@ export function createProcessClient(options: {
       for (const { id, bytes, copies } of records)
         if (copies.some(({ node }) => node === nodeName)) freeBytes -= Math.max(0, bytes - (states?.[id]?.used ?? 0));
       for (const { removed = 0 } of Object.values(states ?? {})) freeBytes += removed;
-      // The process checks its files every few seconds, and another copy may be removed because of this report. A hung
-      // process confirms nothing, and another node may take over its shared volumes.
+      // Confirm that the files still exist. The process checks them only every few seconds, and another copy may be
+      // removed because of this report. A hung process confirms nothing, so that another node may take over its shared
+      // volumes.
       const confirmed = Object.entries(isHanging() ? {} : (states ?? {})).map(
         ([id, { copy, ...rest }]): [string, CopyState] => [
           id,

@@ -1,4 +1,4 @@
-/** Lasting failures inside the volume process. Its node polls them and adds them to its list of problems. */
+/** Tracks persistent failures inside the volume process. Its node polls them and adds them to its list of problems. */
 import type { ProblemKind, Problems } from '#src/base/ports/problems.ts';
 
 const part = 'replicated-volumes';
@@ -29,11 +29,11 @@ const KINDS = {
     afterMs: 30_000,
   },
 } satisfies Record<string, ProblemKind>;
-/** Of one kind. */
+/** The maximum number of failures that are tracked for one kind. */
 const KEYS_MAX = 1000;
 
 type KindName = keyof typeof KINDS;
-/** Causes by kind and key. */
+/** The causes of the current failures, keyed by kind and then by key. */
 export type ProblemReport = Partial<Record<KindName, Record<string, string>>>;
 
 export class ProcessProblems {
@@ -59,7 +59,7 @@ export class ProcessProblems {
   }
 }
 
-/** Brings the node's list in line with a report. */
+/** Updates the node's list of problems to match a report. */
 export function applyReport(problems: Problems, { before, now }: { before: ProblemReport; now: ProblemReport }): void {
   for (const name of Object.keys(KINDS) as KindName[]) {
     for (const key of Object.keys(before[name] ?? {}))

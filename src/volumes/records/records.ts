@@ -1,11 +1,14 @@
 /**
- * The records of replicated volumes in the cluster's store, and where each node's volume process is found:
+ * The records of replicated volumes in the cluster's store, and the address of each node's volume process:
  *
- *   /kontiki/volumes/ID            a VolumeRecord
- *   /kontiki/volume-places/NODE    a VolumePlace
+ *   /kontiki/volumes/ID            a `VolumeRecord`
+ *   /kontiki/volume-places/NODE    a `VolumePlace`
  *
- * Each change is conditional on the revision that it was based on, so that of two writers one is refused.
- * Read next: src/node/volumes.ts (who asks).
+ * Each change is conditional on the revision that it was based on. If two nodes claim a volume at the same time, only
+ * one change commits and the other is rejected, so a generation never has two writers. Every stored record must also
+ * have at least one in-sync copy, and at most one copy per node. Otherwise no copy would be known to have the data, or
+ * one disk would count twice.
+ * Read next: src/node/volumes.ts (the caller).
  */
 import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
@@ -20,24 +23,24 @@ const PLACES = '/kontiki/volume-places/';
 const DEADLINE_MS = 10_000;
 const ID = /^[\w.-]{1,253}$/;
 
-/** The replicated state about volumes, as one node has it. */
+/** The replicated volume state, as one node sees it. */
 export interface VolumesState {
-  /** Changes with each record and place. */
+  /** A token that changes with every change to a record or a process address. */
   mark: string;
   records: readonly VolumeRecord[];
   places: ReadonlyMap<string, VolumePlace>;
 }
 
 export interface VolumeRecords {
-  /** Includes everything acknowledged before the call. */
+  /** Reads the state linearizably, so that it includes everything acknowledged before the call. */
   confirmed(): Promise<VolumesState>;
   local(): VolumesState;
   localRecord(id: string): VolumeRecord | undefined;
-  /** Faults: VOLUME_TAKEN when it is there already. */
+  /** Creates a record. Faults: VOLUME_TAKEN if it already exists. */
   create(record: VolumeRecord): Promise<VolumeRecord>;
   /**
-   * A deleted volume without snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED on a conflict, VOLUME_CHANGE for an
-   * invalid change.
+   * Changes a record. A deleted volume without snapshots is removed. Faults: VOLUME_UNKNOWN, VOLUME_CHANGED on a
+   * conflict, VOLUME_CHANGE for an invalid change.
    */
   change(of: { id: string; revision: number; to: VolumeRecord }, isOfCluster?: boolean): Promise<VolumeRecord>;
   remove(id: string): Promise<void>;
@@ -47,7 +50,7 @@ export interface VolumeRecords {
 export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; reader: Reader }): VolumeRecords {
   const confirm = (): Promise<StoreView> => reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
-  /** Decoded again only when something was written. */
+  /** The cached state, which is decoded again only after a write. */
   let known: VolumesState | undefined;
   function stateOf(view: StoreView): VolumesState {
     const volumes = view.range({ from: VOLUMES, to: `${VOLUMES}~`, ...WHOLE_RANGE }).items;

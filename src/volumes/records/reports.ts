@@ -1,4 +1,7 @@
-/** What the nodes have reported about their copies of one volume, and what `kontiki volume` says from that. Pure. */
+/**
+ * Interprets the nodes' reports about their copies of one volume, and builds the view that `kontiki volume` shows.
+ * Pure.
+ */
 import {
   isForBackup,
   mismatchOf,
@@ -13,7 +16,7 @@ import { audited, isKnown, isOfEarlierCluster, type CopyFacts, type Facts } from
 import type { Room } from './messages.ts';
 import { costOfLoss, lastSnapshotsOn } from './placement.ts';
 
-/** By node. Nodes that do not answer are missing. */
+/** The storage reports, keyed by node. Nodes that do not respond are missing. */
 export type Rooms = ReadonlyMap<string, Room>;
 
 /** The states of a running writer. */
@@ -21,7 +24,10 @@ export const SERVES: ReadonlySet<string> = new Set(['greeting', 'evening', 'serv
 
 const isNamed = ({ copies }: VolumeRecord, node: string): boolean => copies.some((copy) => copy.node === node);
 
-/** Ignores what a node found under an older revision of the record: its copy may have been filled since. */
+/**
+ * Returns the reported metadata of a volume's copies. A report made under an older revision of the record is ignored,
+ * because the copy may have been filled since.
+ */
 export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
   const facts = new Map<string, CopyFacts>();
   for (const [node, { states }] of rooms) {
@@ -31,7 +37,7 @@ export function factsOf(record: VolumeRecord, rooms: Rooms): Facts {
   return facts;
 }
 
-/** Nodes with a copy that answer, and are about to report on it. */
+/** Returns the responding nodes that have a copy but have not yet reported on it under this revision. */
 export function lateNodes(record: VolumeRecord, rooms: Rooms): string[] {
   return record.copies.flatMap(({ node }) => {
     const room = rooms.get(node);
@@ -39,13 +45,16 @@ export function lateNodes(record: VolumeRecord, rooms: Rooms): string[] {
   });
 }
 
-/** In-sync copies that their nodes have confirmed. Nodes of earlier releases cannot, and count if they answer. */
+/**
+ * Returns the in-sync copies that their nodes have confirmed. Nodes of earlier releases cannot confirm, and count if
+ * they respond.
+ */
 export function confirmedCopies(record: VolumeRecord, rooms: Rooms): string[] {
   return record.copies.flatMap(({ node, state, from, isEmpty }) => {
     const room = rooms.get(node);
     if (state !== 'whole' || isEmpty === true || room === undefined) return [];
     const { copy, revision } = room.states[record.id] ?? {};
-    // Earlier findings may belong to the abandoned history.
+    // A report from before a set-aside copy was chosen may describe the abandoned history.
     if (from !== undefined && revision !== record.revision) return [];
     const hasData = copy !== undefined && (copy.even > 0 || record.formatted !== true);
     return room.reportsCopies !== true || hasData ? [node] : [];
@@ -121,7 +130,7 @@ function withEmptyCopies(record: VolumeRecord, facts: Facts): VolumeRecord {
   return { ...record, copies: record.copies.map((copy) => (isEmpty(copy) ? { ...copy, isEmpty: true } : copy)) };
 }
 
-/** The newest first. */
+/** Lists a volume's set-aside copies, newest first. */
 export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: Rooms): SetAsideView[] {
   const isTaken = (node: string, name: string): boolean =>
     copies.some((copy) => copy.node === node && copy.from === name) ||
@@ -135,7 +144,7 @@ export function setAsideOf({ id, copies, discarded = [] }: VolumeRecord, rooms: 
     .toSorted((a, b) => (a.writtenAt < b.writtenAt ? 1 : -1));
 }
 
-/** What would be lost if this node left, as phrases like "the last copy of NAME". */
+/** Describes what would be lost if this node left, in phrases such as "the last whole copy of NAME". */
 export function lostWith(node: string, view: VolumeView, snapshots: 'named' | 'unnamed' = 'named'): string[] {
   const { id, claim, copies, setAside = [], undecided = [], isDeleted } = view;
   const own = copies.find((copy) => copy.node === node);

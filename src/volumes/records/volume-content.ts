@@ -1,6 +1,8 @@
 /**
- * The content of replicated volumes, for a server's own work such as backups: snapshots are made, read and dropped, and new volumes are filled.
- * A volume may be on any nodes; the volume process of this node does the work, or asks those of others (../process/content.ts).
+ * Gives a server access to the content of replicated volumes for its own work, such as backups: it takes, reads and
+ * drops snapshots, and fills new volumes.
+ * A volume may be on any nodes. This node's volume process does the work, or forwards it to those of other nodes
+ * (../process/content.ts).
  */
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -10,7 +12,7 @@ import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';
 import type { VolumeRecords } from './records.ts';
 import type { Question, VolumesCluster } from './messages.ts';
 
-/** The process starts when the first volume is recorded. */
+/** How long to wait for the volume process, which starts when the first volume is recorded. */
 const READY_MS = 30_000;
 const POLL_MS = 250;
 const ATTEMPTS_MAX = 5;
@@ -35,7 +37,7 @@ export interface VolumeContent {
     content: AsyncIterable<Piece>,
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
-  /** Includes unfinished and lost snapshots, which have no `nodes`. */
+  /** Lists a volume's snapshots, including unfinished and lost ones, which have no `nodes`. */
   list(volume: string): Promise<VolumeSnapshot[]>;
 }
 
@@ -55,7 +57,7 @@ export function createVolumeContent(options: {
     }
   }
 
-  /** No input is consumed until the process can use it. */
+  /** Waits until the volume process is ready, so that no input is consumed before it can be used. */
   async function ready(volume: string): Promise<VolumeRecord> {
     const untilMs = clock.monotonicMs() + READY_MS;
     for (;;) {
@@ -68,7 +70,7 @@ export function createVolumeContent(options: {
     }
   }
 
-  /** In a cluster that had no volumes the processes are only just starting. */
+  /** Creates a volume, with retries. In a cluster that had no volumes, the volume processes are only just starting. */
   async function create(asked: Extract<Question, { create: object }>['create']): Promise<void> {
     const untilMs = clock.monotonicMs() + READY_MS;
     for (;;) {

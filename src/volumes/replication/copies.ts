@@ -1,4 +1,7 @@
-/** A volume's copies as its writer sees them: handshakes, excluding failed copies, and the resulting changes to the record. */
+/**
+ * The writer's view of a volume's copies: handshakes, the exclusion of failed copies, and the resulting changes to the
+ * record.
+ */
 import type { VolumeCopy } from '#src/volumes/record.ts';
 import type { Core, Operation, Peer } from './core.ts';
 import { type DiskError, REGION_BYTES, regionsOf, SILENT_MS, type Welcome } from './messages.ts';
@@ -17,7 +20,10 @@ import {
 } from './proof.ts';
 import { grown } from './snapshot-chain.ts';
 
-/** A copy whose disk has not finished an operation for this long is excluded, if another has finished it. */
+/**
+ * A copy whose disk has not finished an operation for this long is excluded, provided that another copy has finished
+ * it.
+ */
 const STUCK_MS = 10_000;
 /** The retry delay for a copy whose disk returned an error. */
 const RETRY_MS = 15_000;
@@ -55,7 +61,7 @@ export function greet(core: Core, peer: Peer, nowMs: number): void {
   peer.beatMs = nowMs;
   peer.silentSinceMs ??= nowMs;
   core.send(peer, { type: 'hello', wantsProof: true });
-  // Pods do not wait for a copy that is not connected. It gets the missed writes when it is filled.
+  // Pods do not wait for a copy that is not connected. It receives the missed writes when it is resynced.
   if ((core.counting & peer.bit) === 0) forget(core, peer, nowMs);
 }
 
@@ -80,13 +86,13 @@ function postpone(peer: Peer, nowMs: number, delayMs = RETRY_MS): void {
   peer.retryMs = nowMs + delayMs;
 }
 
-/** A copy has reconnected while the volume is in use. */
+/** Handles the handshake of a copy that has reconnected while the volume is in use. */
 export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number): void {
   const isEmpty = core.safe.isEmpty(welcome.even);
   core.isDue = true;
   peer.hasReturned = true;
   if (isAheadOfVolume(core.entryOf(peer), welcome)) {
-    // It gets no write until its node has set it aside.
+    // The copy is newer than the volume, so it receives no writes until its node has set it aside.
     postpone(peer, nowMs, SET_ASIDE_MS);
     peer.todo = undefined;
     leave(core, peer, nowMs);
@@ -99,14 +105,14 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
   peer.isUnproven ||= !core.safe.isProven(!isRolledBack(welcome, peer.expected));
   peer.expected = expectedOf(welcome);
   if ((welcome.lost || isEmpty || peer.isUnproven) && (peer.isWhole || peer.joining === 'asked')) {
-    // It lacks acknowledged writes, so it is first marked as behind in the record, then filled.
+    // The copy lacks acknowledged writes, so it is first marked as behind in the record, and then resynced.
     peer.link = 'none';
     peer.trouble = 'lost';
     if ([...core.peers.values()].every(({ isWhole, trouble }) => !isWhole || trouble === 'lost')) end(core, 'lost');
     return;
   }
   const { todo } = peer;
-  // Regions that it was already filled with have a mark there, unless its files were lost since.
+  // Regions that were already resynced to the copy have a mark there, unless its files were lost since.
   const isGone = (mark: number, region: number): boolean =>
     mark > 0 && !(welcome.marks[region]! > 0) && todo?.has(region) === false;
   const hasLost = welcome.lost || peer.isUnproven || (isEmpty && core.marks.some(isGone));
@@ -116,14 +122,18 @@ export function returned(core: Core, peer: Peer, welcome: Welcome, nowMs: number
   }
   if (!peer.isWhole && (hasLost || todo === undefined)) planResync(core, peer, welcome);
   beat(core, peer, nowMs);
-  // A copy that was about to join must not get the `even` mark that is in flight: that mark would vouch for what it has lost.
+  // A copy that was about to rejoin must not receive the `even` mark that is in flight, because that mark would vouch
+  // for data that it has lost.
   if (hasLost && !peer.isWhole) forget(core, peer, nowMs);
   else
     for (const operation of core.operations.values())
       if ((operation.waiting & peer.bit) !== 0) sendOperation(core, peer, operation);
 }
 
-/** Lists the regions that a copy may lack: those written since the state that it proves, or else all that were ever written. */
+/**
+ * Lists the regions that a copy may lack: those written since the state that it has proven, or otherwise all that were
+ * ever written.
+ */
 function planResync(core: Core, peer: Peer, welcome: Welcome): void {
   const entry = core.entryOf(peer);
   const proven = provenSince(entry, welcome, core.safe);
@@ -140,7 +150,7 @@ function planResync(core: Core, peer: Peer, welcome: Welcome): void {
   }
 }
 
-/** The region is copied again, if another copy has it. */
+/** Schedules a damaged region to be copied again, if another copy has it. */
 export function repair(core: Core, peer: Peer, region: number): void {
   if (core.state !== 'serving' || peer.todo === undefined || !hasOtherCopy(core, peer, region)) return;
   peer.todo.add(region);
@@ -152,8 +162,8 @@ function hasOtherCopy(core: Core, peer: Peer, region: number): boolean {
 }
 
 /**
- * Gives up the repairs whose sources are no longer in sync. The damaged region is then the best that exists: waiting would
- * fail reads of its intact blocks, and keep every other copy from being filled.
+ * Abandons the repairs whose source copies are no longer in sync. The damaged region is then the best data that exists.
+ * Waiting would fail reads of its intact blocks, and would block the resync of every other copy.
  */
 export function dropHopelessRepairs(core: Core): void {
   for (const peer of core.peers.values()) {
@@ -178,7 +188,7 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
     return;
   }
   if (isRead && core.state === 'serving') {
-    // Another copy has the block, and this one gets it from there.
+    // Read the block from another copy, and schedule this copy to be repaired from there.
     const [first, last] = regionsOf(operation.at, operation.length);
     peer.todo!.add(first).add(last);
     readFromOne(core, operation, nowMs);
@@ -190,8 +200,8 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
     if (!peer.isWhole && peer.joining !== 'asked') leave(core, peer, nowMs);
     return;
   }
-  // The last in-sync copy cannot be excluded, so the request fails. Other copies may have the write now, so they get the
-  // region from this one.
+  // The last in-sync copy cannot be excluded, so the request fails. Other copies may already have the write, so they
+  // are resynced with this copy's content of the region.
   operation.waiting &= ~peer.bit;
   const isReported = !operation.isAnswered;
   if (isReported) answer(core, operation, error);
@@ -199,13 +209,14 @@ export function refusedByDisk(core: Core, { peer, operation, error }: Refusal, n
     for (const other of core.peers.values()) if (other !== peer) missed(other, operation);
     settle(core, operation, nowMs);
   }
-  // It is unknown what a failed sync dropped, and the application believes that the data is durable.
+  // It is unknown what a failed sync dropped, and the application believes that the data is durable, so the writer
+  // stops.
   else end(core, 'lost');
 }
 
 /**
- * Detects silent copies, retries handshakes, and renews the leases. `stoodStill`: this process was paused, so responses may
- * be unread.
+ * Detects unresponsive copies, retries handshakes, and renews the leases. `stoodStill` means that this process was
+ * paused, so responses may still be unread.
  */
 export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void {
   const stuck = stoodStill ? 0 : stuckCopies(core, nowMs);
@@ -218,7 +229,7 @@ export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void
   for (const peer of [...core.peers.values()]) {
     const isSilent = (core.silent & peer.bit) !== 0;
     if (isSilent && !peer.isWhole && peer.joining !== 'asked') {
-      // A slow disk would stall the Pods again at once.
+      // Delay the retry, because a slow disk would stall the Pods again at once.
       if ((stuck & peer.bit) !== 0) postpone(peer, nowMs);
       leave(core, peer, nowMs);
     }
@@ -227,12 +238,12 @@ export function tickCopies(core: Core, stoodStill: boolean, nowMs: number): void
       greet(core, peer, nowMs);
     }
     if (peer.link === 'here' && nowMs - peer.beatMs >= beatMs) beat(core, peer, nowMs);
-    // The response may have been sent on a closed link.
+    // Repeat the handshake, because the response may have been sent on a link that has closed.
     if (peer.link === 'greeted' && nowMs - peer.beatMs >= RETRY_MS) greet(core, peer, nowMs);
   }
 }
 
-/** Copies whose disks have stalled. Those that are behind get a shorter timeout. */
+/** Returns the copies whose disks have stalled, as a bit set. Copies that are behind get a shorter timeout. */
 function stuckCopies(core: Core, nowMs: number): number {
   let stuck = 0;
   for (const { sentMs, waiting } of core.operations.values()) {
@@ -244,10 +255,13 @@ function stuckCopies(core: Core, nowMs: number): number {
 
 // ── the record ────────────────────────────────────────────────────────────────────────────────
 
-/** The copy has answered a heartbeat that was sent recently. The time of arrival proves nothing: an answer may have waited. */
+/**
+ * Whether the copy has responded to a recently sent heartbeat. The arrival time proves nothing, because a response may
+ * have been delayed.
+ */
 export const isConfirmed = ({ confirmedMs }: Peer, nowMs: number): boolean => nowMs - confirmedMs < SILENT_MS;
 
-/** While a copy waits to be marked as behind, those that stay in sync are asked at once. */
+/** While a copy is waiting to be marked as behind, sends an immediate heartbeat to the copies that stay in sync. */
 export function askForConfirmation(core: Core, nowMs: number): void {
   const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
   if (core.state !== 'greeting' && !whole.some((peer) => core.isGone(peer))) return;
@@ -257,19 +271,25 @@ export function askForConfirmation(core: Core, nowMs: number): void {
   }
 }
 
-/** Its files are new, but the volume is not. Until it serves, a writer knows only what the copies have reported. */
+/**
+ * Whether a copy's files are new although the volume is not. Until it serves, a writer has only the copies' reports to
+ * go by.
+ */
 export function mayLackAll(core: Core, { welcome }: Peer): boolean {
   if (core.state === 'serving' || welcome === undefined || !core.safe.isEmpty(welcome.even)) return false;
   return core.record.formatted === true || [...core.peers.values()].some((peer) => (peer.welcome?.even ?? 0) > 0);
 }
 
 /**
- * The copies as the record should list them: without those that are gone, and with those that are in sync again. Undefined if
- * unchanged.
+ * Returns the copies as the record should list them: failed copies are marked as behind, and resynced ones as in sync.
+ * Returns undefined if nothing changes.
  */
 export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]; joined: Peer[] } | undefined {
   const peers = [...core.peers.values()];
-  // The last in-sync copy is never marked as behind. After a pause of this process, the others may be gone unnoticed.
+  // The last in-sync copy is never marked as behind, because the record would then name no copy that has the data. So a
+  // copy is excluded only if another in-sync copy is connected, has its files, and has responded to a recently sent
+  // heartbeat. The absence of a timeout is not enough. After a pause of this process, the other copies may have failed
+  // without being noticed, and the writer could then exclude the only healthy one.
   const isSafe = peers.some(
     (peer) =>
       peer.isWhole && peer.link === 'here' && isConfirmed(peer, nowMs) && !core.isGone(peer) && !mayLackAll(core, peer),
@@ -294,7 +314,8 @@ export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]
       isOther ||= corrected !== copy;
       return corrected;
     }
-    // If marking the copy as in sync was requested and it has gone since, a change that keeps it out replaces that request.
+    // If this copy has failed since it was requested to be marked as in sync, a change that keeps it behind replaces
+    // that request.
     isOther = true;
     if (core.isGone(peer)) return copy;
     joined.push(peer);
@@ -303,7 +324,7 @@ export function desiredCopies(core: Core, nowMs: number): { copies: VolumeCopy[]
   return isOther ? { copies, joined } : undefined;
 }
 
-/** The record's entry for a copy that is no longer in sync. `source`: the newest copy, during a takeover. */
+/** Returns the record entry for a copy that is no longer in sync. During a takeover, `source` is the newest copy. */
 function excludedEntry(
   core: Core,
   { node, trouble, welcome, isUnproven }: Peer,
@@ -318,7 +339,10 @@ function excludedEntry(
   return { node, state: 'behind', since, continuedFrom: source.even };
 }
 
-/** Reconciles the peers with the record. Returns those that were removed, are no longer in sync, and are new. */
+/**
+ * Reconciles the peers with the record. Returns the peers that were removed, that are no longer in sync, and that are
+ * new.
+ */
 export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; added: Peer[] } {
   const { copies } = core.record;
   const gone = [...core.peers.values()].filter((peer) => !copies.some(({ node }) => node === peer.node));
@@ -336,7 +360,7 @@ export function meet(core: Core, nowMs: number): { gone: Peer[]; left: Peer[]; a
       peer.hasReturned = false;
       left.push(peer);
     } else if (joining === 'asked') {
-      // Another change to the record came first.
+      // Another change to the record was committed first.
       peer.joining = 'ready';
       if (core.isGone(peer)) left.push(peer);
     }

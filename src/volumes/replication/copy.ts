@@ -1,52 +1,64 @@
 /**
- * One copy of a volume. It obeys the newest writer, and refuses all older ones. The caller performs the disk operations, and
- * reports their results with `finished`.
+ * The protocol state machine of one volume copy. It obeys the newest writer, and rejects all older ones. The caller
+ * performs the disk operations, and reports their results with `finished`.
  */
 import { type DiskError, type FromCopy, LEASE_MS, regionsOf, type ToCopy } from './messages.ts';
 import { grown } from './snapshot-chain.ts';
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
-/** What a copy keeps on its disk beside the data. */
+/** The header that a copy stores on disk next to its data. */
 export interface CopyHead {
-  /** The newest writer that it has accepted. */
+  /** The newest writer generation that the copy has accepted. */
   generation: number;
   even: number;
-  /** The boot of the machine in which all regions were last known to be here. */
+  /** The boot id of the machine at the time when all regions were last known to be present. */
   life: string;
-  /** Nodes whose writers may still believe that they are the only one. */
+  /** The nodes whose writers may still hold a lease, and so believe that they are the only writer. */
   writers: string[];
-  /** The `even` mark that all in-sync copies had when this one got its own. Absent after a writer of an earlier release. */
+  /**
+   * The `even` mark that all in-sync copies had when this copy got its own. Absent if the last writer was of an earlier
+   * release.
+   */
   floor?: number | undefined;
-  /** The identity of its files and its node when it was last in sync. Absent in copies of earlier releases. */
+  /** The identity of the copy's files and node when it was last in sync. Absent in copies of earlier releases. */
   origin?: string | undefined;
 }
 
 /**
- * How far a copy has come since its `even` mark (proof.ts). It is written before each response, and never synced: within one boot
- * it is exact, and after a power cut it may be older.
+ * A copy's progress since its `even` mark (proof.ts). It is written before each response, and never synced. It is
+ * therefore exact within one boot, but may be outdated after a power cut.
  */
 export interface Progress {
-  /** The boot in which it was written, or SYNC_FAILED. */
+  /** The boot id under which the progress was written, or SYNC_FAILED. */
   life: string;
-  /** Counts the writes and flushes that it has acknowledged. */
+  /** The number of writes and flushes that the copy has acknowledged. */
   acknowledged: number;
-  /** The last flush that it has finished. */
+  /** The generation and id of the last flush that the copy has finished. */
   flushGeneration: number;
   flushId: number;
 }
 
-/** In place of a boot: acknowledged writes may be gone although the machine kept running. It lasts until the next `even` mark. */
+/**
+ * Replaces the boot id after a failed sync: acknowledged writes may be lost although the machine kept running. It lasts
+ * until the next `even` mark.
+ */
 const SYNC_FAILED = 'sync failed';
 
-/** Sequential writes find the next region already marked: this many are marked ahead, for small writes and for large ones. */
+/**
+ * The number of regions that are marked in advance for small and for large writes, so that sequential writes find the
+ * next region already marked.
+ */
 const AHEAD_SMALL = 4;
 const AHEAD_LARGE = 32;
 const SMALL_BYTES = 64 * 1024;
 
 /**
- * `note` durably writes the header and the marks of regions. `fresh` regions had no mark and get small writes, so the disk
- * may preallocate them. With `snapshot`, the snapshot is taken first; the result has data if the copy keeps it. `sync` makes
- * all finished writes durable. `rewrite` reads a region and writes it back; one that cannot be read is left alone.
+ * The disk operations that a copy requests:
+ * - `note` durably writes the header and the marks of regions. `fresh` regions had no mark and receive small writes, so
+ *   the disk may preallocate them. With `snapshot`, the snapshot is taken first, and the result has data if the copy
+ *   keeps it.
+ * - `sync` makes all finished writes durable.
+ * - `rewrite` reads a region and writes it back. A region that cannot be read is left alone.
  */
 export type DiskWork = { id: number } & (
   | { type: 'note'; head: CopyHead; marks: [region: number, mark: number][]; fresh: number[]; snapshot?: NewSnapshot }
@@ -58,7 +70,7 @@ export type DiskWork = { id: number } & (
   | { type: 'sync' }
 );
 
-/** `about` is the metadata that the copy stores with it. */
+/** A snapshot to take. `about` is the metadata that the copy stores with it. */
 export interface NewSnapshot {
   mark: number;
   about: Uint8Array;
@@ -67,7 +79,7 @@ export interface NewSnapshot {
 export interface CopyOutput {
   messages: { to: string; message: FromCopy }[];
   work: DiskWork[];
-  /** To be written before the messages are sent. */
+  /** The new progress, which must be written before the messages are sent. */
   progress?: Progress;
 }
 
@@ -83,23 +95,33 @@ export class Copy {
   #marks: Float64Array;
   #lost: boolean;
   /**
-   * A sync has failed since the last handshake. Linux then marks the pages as clean: they may turn into older data at any time, and the
-   * next sync succeeds without them. The error may not have reached the writer, so until a handshake has said `lost` nothing is
-   * confirmed, and nothing that was read is sent.
+   * Whether a sync has failed since the last handshake.
+   *
+   * After a failed sync, Linux marks the affected pages as clean. They may revert to older data at any time, and the
+   * next sync succeeds without writing them. The error may also never have reached the writer. So the copy confirms no
+   * flush or `even` mark, and returns no data that it has read, until it has rewritten its unsettled regions and
+   * reported `lost` in a handshake. Otherwise a later flush would be acknowledged for data that is on no disk, or a
+   * read would return stale data.
    */
   #isUnreliable = false;
-  /** Regions that may be in the page cache only, since a failed sync. They are written again before the next handshake. */
+  /**
+   * The regions that may exist only in the page cache after a failed sync. They are rewritten before the next
+   * handshake.
+   */
   #toRewrite: number[] = [];
   #session = 0;
   /** The node of the newest writer. */
   #writer = '';
-  /** Until when each node's writer may believe that it is the only one. */
+  /** For each node, the time until which its writer may believe that it is the only one. */
   readonly #leases = new Map<string, number>();
   #nextId = 1;
-  /** Disk operations in flight, with the messages that they answer. */
+  /** The disk operations in flight, with the messages that each will respond to. */
   readonly #work = new Map<number, { type: DiskWork['type']; for: ToCopy[]; marks?: [number, number][] }>();
   #writing = 0;
-  /** What waits for a note, and for a sync. Each runs one at a time, as a batch for all waiters. */
+  /**
+   * The messages that wait for a `note` (a header and mark write), and for a sync. Only one of each runs at a time, as
+   * a batch for all waiters.
+   */
   #unnoted: Noted[] = [];
   #unsynced: { message: SessionMessage; after: number }[] = [];
   /** Writes that are queued or in flight, numbered in order of arrival. */
@@ -110,8 +132,9 @@ export class Copy {
   #out: CopyOutput = { messages: [], work: [] };
 
   /**
-   * `stored` is undefined for a new, empty copy. `life` changes whenever unsynced writes may be lost: with each boot of the
-   * machine, not with each start of the process. `origin` changes when the files are replaced or the node gets a new identity.
+   * `stored` is undefined for a new, empty copy. `life` is the boot id: it changes whenever unsynced writes may be
+   * lost, which is with each boot of the machine but not with each start of the process. `origin` changes when the
+   * files are replaced or the node gets a new identity.
    */
   constructor(options: {
     stored?: { head: CopyHead; marks: Float64Array };
@@ -134,7 +157,7 @@ export class Copy {
     const isInterrupted = this.#head.life !== life || this.#progress.life === SYNC_FAILED;
     this.#lost = this.#safe.hasLost(isInterrupted && this.#unsettledRegions().length > 0);
     if (this.#progress.life === SYNC_FAILED) this.#toRewrite = this.#unsettledRegions();
-    // Leases granted before the restart are forgotten, and the last may have been a moment ago.
+    // Leases granted before the restart are forgotten, so assume that the last one was granted a moment ago.
     for (const node of this.#head.writers) this.#leases.set(node, nowMs + this.#safe.leaseAfterStartMs(LEASE_MS));
   }
 
@@ -176,7 +199,7 @@ export class Copy {
     }
   }
 
-  /** A disk operation has finished or failed. */
+  /** Reports that a disk operation has finished or failed. */
   finished(id: number, result: { data?: Uint8Array; error?: DiskError }, nowMs: number): void {
     const work = this.#work.get(id);
     if (work === undefined) return;
@@ -223,7 +246,7 @@ export class Copy {
     this.#note();
   }
 
-  /** The volume has this many regions now. Writes may arrive before the announcement. */
+  /** Sets the volume's new number of regions. Writes to them may arrive before this call. */
   grow(regions: number): void {
     this.#marks = grown(this.#marks, regions);
   }
@@ -232,17 +255,17 @@ export class Copy {
     return this.#head;
   }
 
-  /** Its node may get a new identity while the copy is open. */
+  /** Updates the copy's identity. Its node may get a new identity while the copy is open. */
   set origin(origin: string) {
     this.#origin = origin;
   }
 
-  /** Whether its files or its node have changed identity since it was last in sync. */
+  /** Whether the copy's files or its node have changed identity since it was last in sync. */
   get isMoved(): boolean {
     return this.#head.even > 0 && this.#head.origin !== this.#origin;
   }
 
-  /** Of all regions. */
+  /** The marks of all regions. */
   get marks(): Float64Array {
     return this.#marks;
   }
@@ -253,7 +276,9 @@ export class Copy {
     return mark > 0 && mark < this.#head.even && !this.#lost;
   }
 
-  /** A scrub found the region damaged. Without a writer, the next scrub finds it again. */
+  /**
+   * Reports to the writer that a scrub found a damaged region. If there is no writer, the next scrub finds it again.
+   */
   damaged(region: number): void {
     if (this.#session > 0) this.#reply({ type: 'damaged', session: this.#session, region });
   }
@@ -274,7 +299,9 @@ export class Copy {
     return [...marks.keys()].filter((region) => marks[region]! > 0 && marks[region]! >= this.#head.even);
   }
 
-  /** After an error the handshake is dropped, and the writer's next one starts over. */
+  /**
+   * Completes the rewrite of a region. After an error the handshake is dropped, and the writer's next one starts over.
+   */
   #rewritten(error: DiskError | undefined): void {
     this.#writing -= 1;
     if (error !== undefined) {
@@ -312,8 +339,13 @@ export class Copy {
   }
 
   /**
-   * From now on older writers are refused. The response waits for their last writes, which could otherwise land after newer
-   * ones.
+   * Accepts a new writer or session, and fences all older ones.
+   *
+   * A copy obeys only the newest generation and its newest session. Otherwise a node that was cut off, and does not
+   * know that it was replaced, would overwrite its successor's data. Rejecting new messages is not enough, because the
+   * old writer's last writes may still be in flight to the disk and could land after newer ones. The `welcome` is
+   * therefore sent only after those writes have finished and the new generation is durable in the header, so that the
+   * fence also survives a restart.
    */
   #acceptWriter(from: string, message: Extract<ToCopy, { type: 'hello' }>, nowMs: number): void {
     const { generation, session } = message;
@@ -355,7 +387,15 @@ export class Copy {
     return true;
   }
 
-  /** Records on disk which regions are about to change, before they do; otherwise a power cut would leave that unknown. */
+  /**
+   * Durably records the marks of regions that are about to change, together with the header.
+   *
+   * A region's mark must be durable before its data changes. After a crash or power cut, the next writer resyncs only
+   * the regions whose marks are at or above the `even` mark, and assumes that all others are equal on every in-sync
+   * copy. If data could reach the disk before its mark, a region could differ between copies with nothing to show it,
+   * and a failover would return different data. Writes to regions that already have the current mark need not wait
+   * here.
+   */
   #note(): void {
     if (this.#isNoting || this.#unnoted.length === 0) return;
     if (this.#unnoted[0]!.type === 'hello') {
@@ -414,7 +454,10 @@ export class Copy {
     this.#start(work, messages, changed);
   }
 
-  /** Regions written under the last mark are marked with the new one in advance, before a write has to wait for that. */
+  /**
+   * Gives the new mark in advance to regions written under the previous one, so that further writes to them need not
+   * wait for it.
+   */
   #keepHot({ even, hot }: Extract<ToCopy, { type: 'even' }>, marks: Map<number, number>): void {
     for (let region = 0; region < this.#marks.length && marks.size < hot; region += 1)
       if (this.#marks[region]! >= even - 1 && this.#marks[region]! < even) marks.set(region, even);
@@ -422,7 +465,7 @@ export class Copy {
 
   #sync(): void {
     if (this.#isSyncing || this.#unsynced.length === 0) return;
-    // They came in order, so the first one that still has to wait ends the search.
+    // Flushes arrived in order, so the first one that still waits for a write ends the search.
     const [oldest = Infinity] = this.#unwritten.values();
     const waiting = this.#unsynced.findIndex(({ after }) => !this.#safe.mustWrite(after < oldest));
     const ready = this.#unsynced.splice(0, waiting === -1 ? this.#unsynced.length : waiting);

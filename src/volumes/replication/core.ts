@@ -1,8 +1,13 @@
 /**
- * The state of a volume's writer: the record, its copies, and the operations in flight. These files change it: operations.ts
- * (requests and their order), copies.ts (connected and excluded copies), marks-and-resync.ts (what is in sync, and what each copy
- * lacks), takeover.ts (until it serves), verification.ts (whether in-sync copies are equal). They call each other only in this order; work that an earlier one leaves for a later
- * one sets `isDue`, and writer.ts runs it.
+ * The state of a volume's writer: the record, its copies, and the operations in flight. These files modify it:
+ * - operations.ts: requests and their order;
+ * - copies.ts: connected and excluded copies;
+ * - marks-and-resync.ts: what is in sync, and what each copy lacks;
+ * - takeover.ts: the phase before the writer serves;
+ * - verification.ts: whether in-sync copies are equal.
+ *
+ * Each file calls only those listed before it. To leave work for a later one it sets `isDue`, and writer.ts runs that
+ * work.
  */
 import type { VolumeCopy, VolumeRecord } from '#src/volumes/record.ts';
 import { type DiskError, firstMark, REGION_BYTES, type ToCopy, type Welcome } from './messages.ts';
@@ -26,7 +31,7 @@ export interface Answer {
   snapshot?: SnapshotAnswer;
 }
 
-/** The copies that keep a snapshot, and its mark. */
+/** The nodes whose copies keep a snapshot, and the snapshot's mark. */
 export interface SnapshotAnswer {
   nodes: string[];
   mark: number;
@@ -37,46 +42,61 @@ export interface WriterOutput<R extends WriterRecord> {
   answers: Answer[];
   /** Writes whose buffers can be freed. */
   freed: number[];
-  /** To be stored if the record still has this revision. Whatever the outcome, the newest record is passed to `learn`. */
+  /**
+   * A record change to commit if the record still has this revision. Whatever the outcome, the caller passes the newest
+   * record to `learn`.
+   */
   change?: { revision: number; to: R };
 }
 
-/** `evening` means resyncing the copies. The values are exchanged between releases, so they cannot be renamed. */
+/**
+ * The writer's state. `greeting` is the initial handshake, and `evening` means resyncing the copies. The values are
+ * exchanged between releases, so they cannot be renamed.
+ */
 export type WriterState = 'greeting' | 'evening' | 'serving' | 'ended';
-/** `empty`: the files of all in-sync copies are gone. */
+/** The reason why a writer stopped. `empty` means that the files of all in-sync copies are missing. */
 export type EndReason = 'closed' | 'replaced' | 'lost' | 'unreachable' | 'empty';
 
 export interface Peer {
   readonly node: string;
-  /** Its bit in the sets of copies. */
+  /** The copy's bit in bit sets of copies. */
   readonly bit: number;
   session: number;
-  /** `here`: it has accepted this session and takes writes. */
+  /** The handshake state. `here` means that the copy has accepted this session and takes writes. */
   link: 'none' | 'greeted' | 'here';
-  /** By the record. */
+  /** Whether the record lists the copy as in sync. */
   isWhole: boolean;
-  /** For a filled copy: from `marking` on all writes wait for it, and after `asked` the record may call it in sync. */
+  /**
+   * The rejoin state of a resynced copy. From `marking` on, all writes wait for it. After `asked`, the record may list
+   * it as in sync.
+   */
   joining?: 'marking' | 'ready' | 'asked' | undefined;
-  /** `lost`: acknowledged writes, or all files, are missing there. `failed`: its disk refused something. */
+  /**
+   * The copy's failure, if any. `lost`: it lacks acknowledged writes, or all of its files. `failed`: its disk returned
+   * an error.
+   */
   trouble?: 'lost' | 'failed' | undefined;
   retryMs: number;
-  /** Since when it has left a request unanswered. */
+  /** The time since which the copy has left a request unanswered. */
   silentSinceMs?: number | undefined;
   beatMs: number;
-  /** When the newest heartbeat that it has answered was sent. */
+  /** The send time of the newest heartbeat that the copy has responded to. */
   confirmedMs: number;
-  /** Until then it guarantees that no other writer has started. */
+  /** The end of the copy's lease, until which it guarantees that no other writer has started. */
   leaseMs: number;
   welcome?: Welcome;
-  /** What it must show at its next handshake. */
+  /** The state that the copy must prove at its next handshake. */
   expected?: Expected | undefined;
-  /** `welcome` is from a handshake while the writer served, and after the copy fell behind. */
+  /** True if `welcome` comes from a handshake made while the writer was serving and after the copy fell behind. */
   hasReturned?: boolean;
-  /** It has failed a proof, and its comparison has not begun yet. */
+  /** True if the copy has failed to prove its state, and its full comparison has not begun yet. */
   isUnproven?: boolean;
-  /** The regions in which it may differ; undefined until it has accepted the writer. */
+  /** The regions in which the copy may differ. Undefined until it has accepted the writer. */
   todo?: Set<number> | undefined;
-  /** Of those, the regions that are compared first, and for those that were, the ranges that differ. All others are sent whole. */
+  /**
+   * The regions of `todo` that are compared by checksum first. `differences` holds the differing ranges of those
+   * already compared. All other regions are sent in full.
+   */
   readonly toCompare: Set<number>;
   readonly differences: Map<number, ByteRange[]>;
 }
@@ -91,14 +111,14 @@ export interface Comparison {
   readonly purpose: 'resync' | 'verification';
   readonly region: number;
   readonly isQuick: boolean;
-  /** For a resync: the source, then the target. */
+  /** The copies being compared. For a resync, the source comes first and then the target. */
   readonly sides: { readonly peer: Peer; readonly session: number; checksums?: Uint8Array; hasFailed?: boolean }[];
 }
 
 export interface Wanted {
   /**
-   * The last four are the writer's own operations: `fill` copies a region, `compare` collects its checksums, and `even` and `bye`
-   * notify the copies.
+   * The operation type. The last four are the writer's own: `fill` copies a region, `compare` collects its checksums,
+   * and `even` and `bye` notify the copies.
    */
   readonly type: 'write' | 'read' | 'flush' | 'fill' | 'compare' | 'even' | 'bye';
   readonly at: number;
@@ -106,20 +126,23 @@ export interface Wanted {
   data?: Uint8Array | undefined;
   readonly request?: number;
   readonly comparison?: Comparison;
-  /** Of a `fill` of less than a region: the copy that lacks just this range. */
+  /** For a `fill` of less than a region, the copy that lacks only this range. */
   readonly target?: Peer;
 }
 
 export interface Operation extends Wanted {
   readonly id: number;
-  /** When it was requested, and when it was sent; it may have waited for others in between. */
+  /**
+   * The times when the operation was requested and when it was sent. It may have waited for other operations in
+   * between.
+   */
   readonly askedMs: number;
   sentMs: number;
   mark: number;
-  /** Copies that have not answered yet. */
+  /** The copies that have not responded yet, as a bit set. */
   waiting: number;
   isAnswered: boolean;
-  /** Another operation waits for it, and its copies have been told. */
+  /** True if another operation waits for this one, and its copies have been prompted with a heartbeat. */
   isHurried?: boolean;
 }
 
@@ -131,19 +154,24 @@ export class Core {
   record: WriterRecord;
   state: WriterState = 'greeting';
   endReason: EndReason | undefined;
-  /** The writer has work to do before it returns. */
+  /** Whether the writer has more work to do before it returns. */
   isDue = false;
 
   readonly peers = new Map<string, Peer>();
-  /** Copies that must have each write, and copies that are silent, as bits. */
+  /**
+   * Bit sets of copies: `counting` holds those that must have every write, and `silent` those that are unresponsive.
+   */
   counting = 0;
   silent = 0;
-  /** Counted across all copies, including those that leave the record and return. Unique across writers. */
+  /**
+   * The last session number. It is counted across all copies, including those that leave the record and return, and is
+   * unique across writers.
+   */
   session: number;
 
-  /** Under way, the oldest first. */
+  /** The operations in flight, oldest first. */
   readonly operations = new Map<number, Operation>();
-  /** In order: they wait for the takeover, or for others that overlap. */
+  /** The operations that wait for the takeover or for overlapping operations, in order. */
   held: Operation[] = [];
   /** Finished reads that wait for a valid lease. */
   unleased: Operation[] = [];
@@ -152,32 +180,41 @@ export class Core {
    * `durableMarkNeeded`.
    */
   behindWrites: Operation[] = [];
-  /** Not answered yet, and the bytes of writes that copies still need. */
+  /** The number of unanswered requests, and the bytes of write data that copies still need. */
   requests = 0;
   bytes = 0;
   nextId = 1;
 
-  /** The mark of new writes, and the one below which all regions are equal and durable on all in-sync copies. */
+  /**
+   * The mark of new writes. `syncedMark` is the mark below which all regions are equal and durable on all in-sync
+   * copies.
+   */
   mark: number;
   syncedMark = 0;
-  /** The `syncedMark` (`even` in messages) that all counting copies have on their disks, and the least with which a flush may be answered. */
+  /**
+   * The `syncedMark` (`even` in messages) that all counting copies have on disk. A flush may be answered only once it
+   * reaches `durableMarkNeeded`.
+   */
   durableMark = 0;
   durableMarkNeeded = 0;
-  /** For each region the mark of its last write. */
+  /** The mark of the last write to each region. */
   marks: Float64Array;
   markedMs: number;
-  /** Something was written under this mark. */
+  /** Whether anything was written under the current mark. */
   isDirty = false;
-  /** What a new mark waits for: older writes, then the disks, then the copies' acknowledgement. */
+  /**
+   * The phase of a new mark, which waits for older writes, then for the disks to flush, and then for the copies'
+   * acknowledgement.
+   */
   markPhase: 'writes' | 'flush' | 'flushed' | 'even' | 'evened' | undefined;
   /**
-   * The snapshot being taken. It has all writes with a mark below the next one; other writes wait until the copies know of
-   * it.
+   * The snapshot being taken. It contains all writes with a mark below the next one. Other writes wait until the copies
+   * have recorded it.
    */
   pendingSnapshot: { request: number; about: Uint8Array; nodes: string[]; hasBegun: boolean } | undefined;
-  /** Regions that are copied to those that lack them. */
+  /** The regions that are currently being sent to the copies that lack them. */
   readonly filling = new Set<number>();
-  /** Comparisons that have ended, and wait to be evaluated. */
+  /** The finished comparisons that are waiting to be evaluated. */
   readonly compared: Record<Comparison['purpose'], Comparison[]> = { resync: [], verification: [] };
   /** Regions that no in-sync copy could read, with the time of the next attempt to copy them. */
   readonly unreadable = new Map<number, number>();
@@ -200,7 +237,7 @@ export class Core {
     this.out.messages.push({ to: peer.node, message: { ...message, generation, session: peer.session } });
   }
 
-  /** The last region may be shorter than the others. */
+  /** Returns the byte range of a region. The last region may be shorter than the others. */
   rangeOf(region: number): ByteRange {
     const at = region * REGION_BYTES;
     return { at, length: Math.min(REGION_BYTES, this.record.bytes - at) };
@@ -220,7 +257,7 @@ export class Core {
     this.counting = 0;
     for (const { bit, isWhole, joining } of this.peers.values())
       if (isWhole || (joining !== undefined && this.safe.countsWhileJoining())) this.counting |= bit;
-    // The excluded copy may have the current mark.
+    // The excluded copy may have the current mark, so further flushes need a newer one.
     if ((before & ~this.counting) !== 0) this.durableMarkNeeded = this.syncedMark + 1;
   }
 }

@@ -3,7 +3,10 @@ import { assert } from '#src/base/fault.ts';
 import type { ByteRange } from './core.ts';
 import { COMPARED_BLOCK_BYTES } from './messages.ts';
 
-/** Adjacent blocks are merged. `a` and `b` have a checksum of the same length for each block of `region`. */
+/**
+ * Returns the byte ranges that differ, with adjacent blocks merged. `a` and `b` each have an equal-length checksum for
+ * every block of `region`.
+ */
 export function differingRanges(region: ByteRange, a: Uint8Array, b: Uint8Array): ByteRange[] {
   const blocks = Math.ceil(region.length / COMPARED_BLOCK_BYTES);
   const checksumBytes = a.length / blocks;

@@ -1,6 +1,6 @@
 /**
- * Marks track what may differ between copies (core.ts). The writer starts a new one every few seconds, and fills copies that
- * are behind.
+ * Marks track which regions may differ between copies (core.ts). The writer starts a new mark every few seconds, and
+ * resyncs the copies that are behind.
  */
 import { assert } from '#src/base/fault.ts';
 import type { Comparison, Core, Peer } from './core.ts';
@@ -8,13 +8,20 @@ import { differingRanges } from './differences.ts';
 import { begin, beginComparison, caughtUp, release, settleFlushes } from './operations.ts';
 import { canCompare } from './proof.ts';
 
-/** The interval of new marks, if something was written. */
+/** The interval between new marks, as long as something is being written. */
 const MARK_MS = 5000;
-/** How many regions are copied concurrently: while the Pods write, and while they do not. */
+/** The number of regions that are copied concurrently while the Pods are busy, and while they are idle. */
 const FILLS_BUSY = 1;
 const FILLS_IDLE = 4;
 
-/** New writes get a new mark at once. Those with an older one are finished and flushed, and then known to be equal everywhere. */
+/**
+ * Starts a new mark. New writes get it at once. The writer then waits for all writes with an older mark, flushes all
+ * counting copies, and only then sends them the new `even` mark (`stepMark`).
+ *
+ * This order upholds the invariant behind partial resyncs: every region with a mark below a copy's `even` mark is
+ * durable there, and equal on all in-sync copies. Marks only rise, and a copy gets `even` only when it lacks no region.
+ * If `even` were sent earlier, a later resync would skip a region that was in fact never written to that copy.
+ */
 export function beginMark(core: Core, nowMs: number): void {
   if (core.markPhase !== undefined) return;
   core.mark += 1;
@@ -28,8 +35,8 @@ export function beginMark(core: Core, nowMs: number): void {
 }
 
 /**
- * A copy that has been filled joins with a new mark. `continuedFrom` must have left the record first: with the new mark, the next
- * writer would take the copy for newer than the volume.
+ * Whether a resynced copy may rejoin with the next mark. `continuedFrom` must first have been removed from its record
+ * entry. Otherwise, with the new mark, the next writer would consider the copy newer than the volume.
  */
 function mayJoin(core: Core, peer: Peer): boolean {
   const { isWhole, link, joining, todo, trouble } = peer;
@@ -43,7 +50,7 @@ export function tickMarks(core: Core, nowMs: number): void {
   if (isFilled || (core.isDirty && nowMs - core.markedMs >= MARK_MS)) beginMark(core, nowMs);
 }
 
-/** The next step of a new mark, unless it has to wait. */
+/** Advances a new mark to its next phase, unless it still has to wait. */
 export function stepMark(core: Core, nowMs: number): void {
   if (core.markPhase === 'writes' && isOlderDone(core)) {
     core.markPhase = 'flush';
@@ -71,7 +78,10 @@ const isMarkAwaited = ({
   durableMarkNeeded: evenNeeded,
 }: Core): boolean => snapshot?.hasBegun === false || (behindWrites.length > 0 && evened < evenNeeded);
 
-/** Snapshots the volume at one moment; copies tell old and new writes apart by their marks (snapshot-chain.ts). */
+/**
+ * Requests a snapshot of the volume at one point in time. Copies tell old and new writes apart by their marks
+ * (snapshot-chain.ts).
+ */
 export function askSnapshot(core: Core, { request, about }: { request: number; about: Uint8Array }): void {
   if (core.state === 'ended' || core.closing !== undefined) core.out.answers.push({ request, error: 'ended' });
   else if (core.pendingSnapshot !== undefined) core.out.answers.push({ request, error: 'failed' });
@@ -84,7 +94,8 @@ export function askSnapshot(core: Core, { request, about }: { request: number; a
 function endSnapshot(core: Core, { request, nodes }: NonNullable<Core['pendingSnapshot']>, nowMs: number): void {
   core.pendingSnapshot = undefined;
   core.requests -= 1;
-  // Regions that were repaired meanwhile have the last mark already. New writes get one of their own, so that copies tell them apart.
+  // Regions that were repaired meanwhile already have the last mark. New writes get a new one, so that copies can tell
+  // them apart.
   core.mark += 1;
   core.out.answers.push({ request, snapshot: { nodes, mark: core.mark } });
   release(core, nowMs);
@@ -93,7 +104,7 @@ function endSnapshot(core: Core, { request, nodes }: NonNullable<Core['pendingSn
 function isOlderDone(core: Core): boolean {
   for (const { type, mark } of core.operations.values())
     if (mark < core.mark && (type === 'write' || type === 'fill')) return false;
-  // Regions that are still different must keep a mark that says so.
+  // Regions that still differ must keep a mark that shows it, so the `even` mark waits until they are resynced.
   for (const { bit, todo } of core.peers.values())
     if ((core.counting & bit) !== 0 && todo !== undefined && todo.size > 0) return false;
   return true;
@@ -128,7 +139,10 @@ export function fill(core: Core, nowMs: number): void {
   }
 }
 
-/** Reduces what a copy lacks of a region to the blocks that differ. Without both checksums it gets the whole region. */
+/**
+ * Narrows what a copy lacks of a region to the blocks that differ. Without both checksums, the copy gets the whole
+ * region.
+ */
 function narrow(core: Core, { region, sides }: Comparison): void {
   core.filling.delete(region);
   const isCurrent = sides.every(({ peer, session }) => peer.link === 'here' && peer.session === session);
@@ -138,8 +152,8 @@ function narrow(core: Core, { region, sides }: Comparison): void {
   if (source!.checksums === undefined || target!.checksums === undefined) return;
   const whole = core.rangeOf(region);
   const ranges = differingRanges(whole, source!.checksums, target!.checksums);
-  // The region needs the mark of its last write even if it is equal: this copy may become the source of a partial resync.
-  // A write without bytes sets it.
+  // The region needs the mark of its last write even if its data is equal, because this copy may become the source of a
+  // partial resync. An empty write sets the mark.
   if (ranges.length === 0 && peer.welcome!.marks[region]! < core.marks[region]!)
     ranges.push({ at: whole.at, length: 0 });
   if (ranges.length === 0) caughtUp(peer, region);

@@ -1,6 +1,6 @@
 /**
- * A writer's operations, requested or its own: the order in which they start, which copies must answer, and when they
- * complete.
+ * A writer's operations, both requested and internal: the order in which they start, which copies must respond, and
+ * when they complete.
  */
 import type { Answer, Comparison, Core, EndReason, Operation, Peer, Wanted } from './core.ts';
 import { type DiskError, REGION_BYTES, regionsOf } from './messages.ts';
@@ -8,7 +8,10 @@ import { canCompare } from './proof.ts';
 
 /** While Pods write, copies mark this many regions in advance. After a crash the next writer compares them too. */
 const HOT_REGIONS = 256;
-/** The damage may last, and the other regions must be copied meanwhile. */
+/**
+ * The delay before an unreadable region is retried. The damage may persist, and the other regions must be copied
+ * meanwhile.
+ */
 const UNREADABLE_RETRY_MS = 5000;
 
 export function ask(core: Core, wanted: Wanted & { request: number }, nowMs: number): void {
@@ -37,7 +40,7 @@ export function begin(core: Core, wanted: Wanted, nowMs: number): void {
   else hold(core, operation, nowMs);
 }
 
-/** Asks these copies for the checksums of a region. The result arrives in `core.compared`. */
+/** Requests the checksums of a region from these copies. The result arrives in `core.compared`. */
 export function beginComparison(
   core: Core,
   { peers, ...about }: Omit<Comparison, 'sides'> & { peers: readonly Peer[] },
@@ -48,8 +51,8 @@ export function beginComparison(
 }
 
 /**
- * It waits for acknowledged writes that may still be batched in the links (`mayWait`); a heartbeat flushes them and their
- * responses.
+ * Queues an operation behind those that it must follow. These may be acknowledged writes that are still batched in the
+ * links (`mayWait`), so a heartbeat is sent to push them and their responses through.
  */
 function hold(core: Core, operation: Operation, nowMs: number): void {
   core.held.push(operation);
@@ -67,7 +70,7 @@ function hold(core: Core, operation: Operation, nowMs: number): void {
 function mayStart(core: Core, operation: Operation): boolean {
   if (operation.request !== undefined && core.state !== 'serving') return false;
   if (operation.type === 'write' && core.pendingSnapshot !== undefined && core.safe.mustWaitForSnapshot()) return false;
-  // A discard is answered before it starts, and a flush covers all that was answered.
+  // A discard is answered before it starts, and a flush must cover everything that was answered.
   if (operation.type === 'flush' && operation.request !== undefined) return !core.held.some(isAnswered);
   if (operation.length === 0) return true;
   for (const other of core.operations.values()) if (mustFollow(core, operation, other)) return false;
@@ -76,7 +79,10 @@ function mayStart(core: Core, operation: Operation): boolean {
 
 const isAnswered = (operation: Operation): boolean => operation.isAnswered;
 
-/** Reads wait too: a write in flight may be on one copy, and not on the next one that is read. */
+/**
+ * Whether an operation must wait for an overlapping one. Reads wait too, because a write in flight may have reached one
+ * copy but not the one that is read next.
+ */
 function mustFollow(core: Core, operation: Operation, other: Operation): boolean {
   if (other.type !== 'write' && other.type !== 'fill' && other.type !== 'compare') return false;
   if (operation.type === 'read' && other.type !== 'write') return false;
@@ -117,7 +123,8 @@ function start(core: Core, operation: Operation, nowMs: number): void {
     const [first, last] = regionsOf(at, length);
     const mayAnswer = core.marks.subarray(first, last + 1).every((mark) => mark > 0);
     core.marks.fill(core.mark, first, last + 1);
-    // Flushes wait for it, and so do overlapping reads and writes.
+    // The write can be acknowledged before the copies have it, because flushes and overlapping reads and writes wait
+    // for it.
     if (mayAnswer && !operation.isAnswered) answer(core, operation);
   }
   for (const peer of core.peers.values()) {
@@ -164,14 +171,14 @@ export function sendOperation(
   else if (type === 'read' || type === 'fill') core.send(peer, { type: 'read', id, at, length });
   else if (type === 'compare') core.send(peer, { type: 'checksums', id, at, length, isQuick: comparison!.isQuick });
   else if (type === 'even') {
-    // A snapshot would have to save them immediately, while writes wait for it.
+    // No regions are marked in advance for a snapshot, which would have to save them immediately while writes wait.
     const hot = core.isDirty && data === undefined ? HOT_REGIONS : 0;
     const floor = canCompare(peer.welcome!) && { floor: core.durableMark };
     core.send(peer, { type, id, even: mark, hot, ...floor, ...(data && { data }) });
   } else core.send(peer, { type, id });
 }
 
-/** A copy has done its part. */
+/** Records that a copy has completed its part of an operation. */
 export function done(
   core: Core,
   { peer, operation, data }: { peer: Peer; operation: Operation; data?: Uint8Array | undefined },
@@ -199,7 +206,7 @@ export function done(
   settle(core, operation, nowMs);
 }
 
-/** The copy has to show this at its next handshake (proof.ts). */
+/** Records an acknowledgement, which the copy must account for at its next handshake (proof.ts). */
 function noteAcknowledgement({ expected }: Peer, { type, data, mark }: Operation): void {
   if (expected === undefined) return;
   const isWrite = type === 'write' || (type === 'fill' && data !== undefined);
@@ -210,7 +217,7 @@ function noteAcknowledgement({ expected }: Peer, { type, data, mark }: Operation
 
 function filled(peer: Peer, region: number, { at, target }: Operation): void {
   if (target !== undefined) {
-    // Without an entry the copy has missed a write since the comparison, and needs the whole region.
+    // If there is no entry, the copy has missed a write since the comparison, and needs the whole region.
     const left = peer.differences.get(region)?.filter((range) => range.at !== at);
     if (left === undefined) return;
     peer.differences.set(region, left);
@@ -219,14 +226,21 @@ function filled(peer: Peer, region: number, { at, target }: Operation): void {
   caughtUp(peer, region);
 }
 
-/** The copy has the current content of this region. */
+/** Records that a copy has the current content of a region. */
 export function caughtUp({ todo, toCompare, differences }: Peer, region: number): void {
   todo?.delete(region);
   toCompare.delete(region);
   differences.delete(region);
 }
 
-/** Completes the operations that all copies which take writes have finished. Their data is not needed afterwards. */
+/**
+ * Answers and completes an operation once the copies have finished it. Its data is not needed afterwards.
+ *
+ * A flush is answered only when every copy that the record lists as in sync has synced all earlier writes. That
+ * includes unresponsive copies until the record marks them as behind, because the next writer could otherwise start
+ * from a copy without those writes. A read is answered only while all in-sync copies have granted a lease. Otherwise
+ * another writer may already have started, and this one would return old data.
+ */
 export function settle(core: Core, operation: Operation, nowMs: number): void {
   const { id, type, waiting, data, request } = operation;
   if (!core.operations.has(id)) return;
@@ -274,14 +288,21 @@ export function settleFlushes(core: Core, nowMs: number): void {
   for (const flush of flushes) settle(core, flush, nowMs);
 }
 
-/** A copy was excluded, and the others do not have a newer mark than it yet. marks-and-resync.ts starts one. */
+/**
+ * Whether a flush must wait for a new mark, because a copy was excluded and the others do not have a newer mark than it
+ * yet. Without that mark, nothing on the disks would show which copies have the flushed writes. marks-and-resync.ts
+ * starts the mark.
+ */
 function lacksMark(core: Core, { request }: Operation): boolean {
   if (request === undefined || core.safe.mustHaveDurableMark(core.durableMark >= core.durableMarkNeeded)) return false;
   core.isDue = true;
   return true;
 }
 
-/** A copy that failed a write may have flushed the others, and the record still calls it in sync. */
+/**
+ * Whether a flush must wait for an earlier write. A copy that failed that write may still have completed the flush, and
+ * the record still lists it as in sync.
+ */
 function isBehindWrites(core: Core, flush: Operation): boolean {
   for (const other of core.operations.values()) {
     if (other === flush) return false;
@@ -293,7 +314,7 @@ function isBehindWrites(core: Core, flush: Operation): boolean {
 export function settleAll(core: Core, nowMs: number): void {
   for (const operation of [...core.operations.values()]) {
     const { type, data, waiting } = operation;
-    // Another copy may answer sooner.
+    // Stop waiting for unresponsive copies, because another copy may respond sooner.
     if ((type === 'read' || type === 'fill') && data === undefined) operation.waiting = waiting & ~core.silent;
     settle(core, operation, nowMs);
   }
@@ -323,7 +344,7 @@ export function answer(core: Core, operation: Operation, error?: Answer['error']
   else core.out.answers.push(type === 'read' ? { request, data: data! } : { request });
 }
 
-/** No copy can be read there, so none can be repaired. */
+/** Fails a read of a range that no copy can read. No copy can be repaired there either. */
 function fail(core: Core, operation: Operation, error: DiskError, nowMs: number): void {
   const [first, last] = regionsOf(operation.at, operation.length);
   for (const { isWhole, todo } of core.peers.values())

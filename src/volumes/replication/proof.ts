@@ -1,39 +1,43 @@
 /**
- * When a copy may be trusted to be what it was. Pure; docs/developers/volume-design.md lists the invariants.
+ * Decides whether a copy can be trusted to be in the state that it was last seen in. Pure.
+ * docs/developers/volume-design.md lists the invariants.
  *
- * A list of changed regions means "what differs from state S", and is valid against S only. Disks do not only move forward: a
- * virtual machine is rolled back, a folder comes from a backup, a machine is cloned, an old disk is put back. Such a copy looks
- * healthy. If it got only the regions that changed during its last absence, it would count as in sync with a hole in the middle
- * of its history, and the next failover would hand that hole to the database.
+ * A list of changed regions means "what differs from state S", and is valid only against S. But disks do not only move
+ * forward: a virtual machine is rolled back, a folder is restored from a backup, a machine is cloned, or an old disk is
+ * put back. Such a copy looks healthy. If it received only the regions that changed during its last absence, it would
+ * count as in sync with a hole in the middle of its history, and the next failover would hand that hole to the
+ * database.
  *
  * So a copy has to prove its state at each handshake, from its own files:
- * - Its `even` mark names S. The record keeps the mark that the copy had when it fell behind (`since`), and each other copy keeps
- *   the mark that all of them had (`floor`). An earlier image has an earlier mark, or differs only in regions that are sent anyway.
- * - Between two marks its `Progress` counts what it has acknowledged, and the writer counts along.
- * - Its `origin` ties these numbers to the data file and to the node. A backup copies files one after the other, so its marks may be
- *   newer than its data.
- * A copy that fails is compared with the source in full.
+ * - Its `even` mark identifies S. The record keeps the mark that the copy had when it fell behind (`since`), and each
+ *   other copy keeps the mark that all of them had (`floor`). An earlier image has an earlier mark, or differs only in
+ *   regions that are sent anyway.
+ * - Between two marks, its `Progress` counts what it has acknowledged, and the writer keeps the same count.
+ * - Its `origin` ties these numbers to the data file and to the node. A backup copies files one after another, so its
+ *   marks may be newer than its data.
+ *
+ * A copy that fails the proof is compared with the source in full.
  */
 import type { VolumeCopy } from '#src/volumes/record.ts';
 import type { Welcome } from './messages.ts';
 import type { Safeguards } from './safeguards.ts';
 
-/** The `since` of a copy whose state is not known. It is below all marks. */
+/** The `since` value of a copy whose state is unknown. It is below all marks. */
 export const UNKNOWN = 1;
 
-/** What a copy has shown to this writer, at its last handshake and by its responses since. */
+/** The state that a copy has shown to this writer, in its last handshake and in its responses since. */
 export interface Expected {
   even: number;
-  /** The highest mark of a write that it has acknowledged. */
+  /** The highest mark of any write that the copy has acknowledged. */
   mark: number;
-  /** The bounds of its `Progress`. */
+  /** The lower and upper bound for the `acknowledged` count in the copy's `Progress`. */
   acknowledged: number;
   acknowledgedAtMost: number;
-  /** Copies of earlier releases do not count. */
+  /** Whether the copy reports a count. Copies of earlier releases do not. */
   isCounted: boolean;
 }
 
-/** False for a copy of an earlier release. */
+/** Whether a copy supports checksums and progress counts. A copy of an earlier release does not. */
 export const canCompare = ({ acknowledged }: Welcome): boolean => acknowledged !== undefined;
 
 export function expectedOf(welcome: Welcome): Expected {
@@ -43,11 +47,17 @@ export function expectedOf(welcome: Welcome): Expected {
 
 const highestMark = ({ marks }: Welcome): number => marks.reduce((highest, mark) => Math.max(highest, mark), 0);
 
-/** The copy's count, if it can be compared with the writer's. After a power cut it cannot; `lost` then says what may be missing. */
+/**
+ * Returns the copy's count if it is comparable with the writer's. After a power cut it is not, and `lost` then
+ * indicates that writes may be missing.
+ */
 const exactCount = ({ acknowledged, isRebooted }: Welcome, { isCounted }: Expected): number | undefined =>
   isCounted && isRebooted !== true ? acknowledged : undefined;
 
-/** Whether a returning copy lacks something that it has acknowledged to this writer, and that a power cut could not have taken. */
+/**
+ * Whether a returning copy lacks something that it has acknowledged to this writer, and that a power cut could not have
+ * lost.
+ */
 export function isRolledBack(welcome: Welcome, expected: Expected | undefined): boolean {
   if (welcome.isMoved === true) return true;
   if (expected === undefined) return false;
@@ -65,7 +75,7 @@ export function isAheadOfWriter(
   return expected !== undefined && (exactCount(welcome, expected) ?? 0) > expected.acknowledgedAtMost;
 }
 
-/** The mark from which a copy that is behind may differ, as far as its files prove it. */
+/** Returns the mark from which a copy that is behind may differ, as far as its files prove it. */
 export function provenSince(entry: VolumeCopy, welcome: Welcome, safe: Safeguards): number {
   const { since = UNKNOWN, continuedFrom = Infinity } = entry;
   return safe.isProven(welcome.even >= since && welcome.even <= continuedFrom) ? since : UNKNOWN;
@@ -77,13 +87,16 @@ interface CopyMarks {
   isMoved?: boolean;
 }
 
-/** Whether an in-sync copy is in the source's state, or in the one before it: a writer may have died while it sent a new mark. */
+/**
+ * Whether an in-sync copy is in the source's state or in the previous one. A writer may have died while it was sending
+ * a new mark.
+ */
 export function isInStep(copy: CopyMarks, source: CopyMarks): boolean {
   if (copy.isMoved === true || source.isMoved === true) return false;
   return copy.even === source.even || copy.even === (source.floor ?? copy.even);
 }
 
-/** The copy from which a takeover resyncs the others. `node`: that of the writer. */
+/** Chooses the copy from which a takeover resyncs the others. `node` is the writer's node. */
 export function newestCopy<C extends { node: string; welcome?: Welcome }>(copies: readonly C[], node: string): C {
   const hasCounts = copies.every(({ welcome }) => canCompare(welcome!));
   const rankOf = (copy: C): number[] => {
@@ -101,8 +114,8 @@ export function newestCopy<C extends { node: string; welcome?: Welcome }>(copies
 }
 
 /**
- * A record's entry, corrected for a takeover from `source`; the same object if it is right. A copy that fell behind at a later mark
- * than the source has now shows that the source was rolled back.
+ * Corrects a copy's record entry for a takeover from `source`. Returns the same object if it is already correct. If the
+ * copy fell behind at a later mark than the source has now, the source must have been rolled back.
  */
 export function afterTakeover(entry: VolumeCopy, source: Welcome): VolumeCopy {
   const { state, since = UNKNOWN, continuedFrom = UNKNOWN } = entry;
@@ -112,11 +125,14 @@ export function afterTakeover(entry: VolumeCopy, source: Welcome): VolumeCopy {
   return source.isMoved === true && since !== UNKNOWN ? { ...entry, since: UNKNOWN } : entry;
 }
 
-/** Whether the copy knows that all in-sync copies once had a later mark than the one from which the volume continued. */
+/** Whether the copy has seen all in-sync copies reach a later mark than the one from which the volume continued. */
 export const isAheadOfVolume = ({ continuedFrom = Infinity }: VolumeCopy, { floor = 0 }: Welcome): boolean =>
   floor > continuedFrom;
 
-/** A record's entry, corrected by the handshake of a copy that was away during a takeover; the same object if it is right. */
+/**
+ * Corrects the record entry of a copy that was unreachable during a takeover, using its handshake. Returns the same
+ * object if it is already correct.
+ */
 export function afterReturn(entry: VolumeCopy, welcome: Welcome): VolumeCopy {
   const { continuedFrom, setAsideAt, ...rest } = entry;
   if (continuedFrom === undefined) return entry;

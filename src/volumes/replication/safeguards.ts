@@ -12,7 +12,7 @@ export const SAFEGUARDS = {
   isCurrent: (isCurrent: boolean): boolean => isCurrent,
   /** A region is written only once its mark is durable; otherwise, after a power cut, nothing shows that it may differ. */
   isMarked: (isMarked: boolean): boolean => isMarked,
-  /** A flush is answered when the disk has synced. */
+  /** A flush is answered only after the disk has synced. */
   mustSync: (): boolean => true,
   /** Writes that arrived before a flush may still be in flight to the disk. */
   mustWrite: (isWritten: boolean): boolean => isWritten,
@@ -26,42 +26,51 @@ export const SAFEGUARDS = {
   // ── the writer ──────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Sets of copies as bits. A write also waits for silent copies while the record calls them in sync, since another writer
-   * may start from them.
+   * Returns the copies that an operation must still wait for, as a bit set. A write also waits for unresponsive copies
+   * while the record lists them as in sync, because another writer may start from them.
    */
   mustHave: (waiting: number, _silent: number): number => waiting,
   /**
-   * A flush covers writes that were acknowledged when they were sent: a copy may have failed one, and still answered the
-   * flush.
+   * A flush covers the writes that were acknowledged as soon as they were sent. A copy may have failed such a write and
+   * still completed the flush.
    */
   mustFinish: (isBehindWrites: boolean): boolean => isBehindWrites,
   /** If the last copy fails an acknowledged write, there is no request to report it to, so all further reads must fail. */
   mustEnd: (isAcknowledged: boolean): boolean => isAcknowledged,
   /** Another writer may have started, unless all in-sync copies have granted a lease. */
   mustBeLeased: (): boolean => true,
-  /** The leases that other writers still rely on. */
+  /** A new writer waits out the leases that other writers still rely on. */
   waitMs: (busyMs: number): number => busyMs,
-  /** Writes that were in flight when the last writer ended may be on some copies only. */
+  /** Writes that were in flight when the last writer stopped may have reached only some copies. */
   toResync: (regions: number[]): number[] => regions,
-  /** Overlapping writes must end in the same order everywhere, and a region that is copied must not change. */
+  /**
+   * Overlapping writes must be applied in the same order on all copies, and a region must not change while it is
+   * copied.
+   */
   mustFollow: (): boolean => true,
-  /** A copy that comes back may have writes that nobody else has. */
+  /** A returning copy may have writes that no other copy has. */
   marksOfReturned: (marks: Float64Array): Float64Array => marks,
   /**
-   * Every copy that was ever complete has an `even` mark. One without has new files, whatever the record says, and lacks
-   * everything.
+   * Every copy that was ever complete has an `even` mark. A copy without one has new files and lacks all data,
+   * regardless of the record.
    */
   isEmpty: (even: number): boolean => even === 0,
-  /** A record of changes is valid against one state only, and a disk can be rolled back to an earlier one (proof.ts). */
+  /**
+   * A list of changed regions is valid against only one state, and a disk can be rolled back to an earlier one
+   * (proof.ts).
+   */
   isProven: (isProven: boolean): boolean => isProven,
-  /** Between the heartbeat of a copy and its return to the record, all writes must wait for it. */
+  /** While a resynced copy is rejoining, all writes must wait for it, even before the record lists it as in sync. */
   countsWhileJoining: (): boolean => true,
-  /** A flush without an excluded copy is answered under a new mark; otherwise nothing on the disks shows which copy has it. */
+  /**
+   * After a copy is excluded, a flush is answered only under a new mark. Otherwise nothing on the disks would show
+   * which copies have it.
+   */
   mustHaveDurableMark: (hasDurableMark: boolean): boolean => hasDurableMark,
 
   // ── the record and the bytes (../records/lineage.ts) ────────────────────────────────────────
 
-  /** A copy with writes that the record does not know is never overwritten. */
+  /** A copy with writes outside the record's history is never overwritten. */
   isKnown: (isKnown: boolean): boolean => isKnown,
   /** The volume may have grown since the record was written. */
   sizeOf: (recorded: number, found: number): number => Math.max(recorded, found),
@@ -72,7 +81,7 @@ export const SAFEGUARDS = {
 
   // ── snapshots ────────────────────────────────────────────────────────────────────────────────────
 
-  /** While the copies begin a snapshot, new writes wait: they would be in it on some copies only. */
+  /** New writes wait while the copies begin a snapshot. Otherwise they would be part of it on only some copies. */
   mustWaitForSnapshot: (): boolean => true,
   /** Data that a snapshot needs is saved before it is overwritten. */
   toKeep: (regions: number[]): number[] => regions,
@@ -92,7 +101,7 @@ const MISTAKES = {
   'welcome-before-last-write': { mustWaitFor: () => 0 },
   'power-cut-not-told': { hasLost: () => false },
   'promise-forgotten-at-start': { leaseAfterStartMs: () => 0 },
-  /** Writes continue without a silent copy before the record says so. */
+  /** Writes continue without an unresponsive copy before the record marks it as behind. */
   'silent-copy-left-out-early': { mustHave: (waiting, silent) => waiting & ~silent },
   'flush-without-refused-write': { mustFinish: () => false },
   'refused-write-not-told': { mustEnd: () => false },
@@ -101,9 +110,9 @@ const MISTAKES = {
   'takeover-without-evening-out': { toResync: () => [] },
   'overlapping-at-once': { mustFollow: () => false },
   'own-writes-of-returned-copy-kept': { marksOfReturned: (marks) => new Float64Array(marks.length) },
-  /** A copy whose files are gone is treated as intact. */
+  /** A copy whose files are missing is treated as intact. */
   'empty-copy-trusted': { isEmpty: () => false },
-  /** A copy is taken for the state in which it left, whatever its files say. */
+  /** A returning copy is assumed to be in the state in which it left, regardless of its files. */
   'rolled-back-copy-trusted': { isProven: () => true },
   'joining-copy-not-waited-for': { countsWhileJoining: () => false },
   'cut-amid-writes': { mustWaitForSnapshot: () => false },

@@ -1,25 +1,28 @@
 /**
- * Snapshots of a copy: the volume's content at one moment, under a name. Pure: decides which regions must be saved before
- * they change, and where a snapshot's content is.
+ * The snapshots of a volume copy. Each is the volume's content at one point in time, under a name. This file decides
+ * which regions must be saved before they change, and where a snapshot's content is stored. Pure.
  *
- * A snapshot starts a new mark, so it copies nothing: a region with an older mark is unchanged. Before the first write to a
- * region after the newest snapshot, its old content is saved beside that snapshot (copy-on-write). Other writes, and all
- * reads, are as fast as without a snapshot. A chain of overlay files would avoid the copying, but each read would search the
- * chain, and each partial write of a region would need metadata on disk.
+ * A snapshot only starts a new mark and copies nothing, because a region with an older mark is unchanged. Before the
+ * first write to a region after the newest snapshot, its old content is saved with that snapshot (copy-on-write). Other
+ * writes, and all reads, are as fast as without a snapshot. A chain of overlay files would avoid the copying, but each
+ * read would have to search the chain, and each partial write of a region would need metadata on disk.
  */
 import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
 
 export interface Snapshot {
   name: string;
-  /** All writes with an older mark are in it, and no others. */
+  /** The snapshot's mark. It contains exactly the writes with an older mark. */
   mark: number;
-  /** Of each region when the snapshot was made; 0: never written. */
+  /** The mark of each region when the snapshot was taken, or 0 if it was never written. */
   marks: Float64Array;
-  /** It was deleted, but older snapshots need the regions it holds. */
+  /** True if the snapshot was deleted, but older snapshots still need the regions that it holds. */
   isDropped: boolean;
 }
 
-/** A large volume has megabytes of marks: they are copied once for a new size, and not for each new region. */
+/**
+ * Returns the marks extended to this number of regions. A large volume has megabytes of marks, so they are copied once
+ * for a new size rather than for each new region.
+ */
 export function grown(marks: Float64Array, regions: number): Float64Array {
   if (regions <= marks.length) return marks;
   const longer = new Float64Array(regions);
@@ -28,9 +31,9 @@ export function grown(marks: Float64Array, regions: number): Float64Array {
 }
 
 export class SnapshotChain<C extends Snapshot = Snapshot> {
-  /** The oldest first. */
+  /** The snapshots, oldest first. */
   #snapshots: C[] = [];
-  /** The marks that regions have now. */
+  /** The current mark of each region. */
   #marks: Float64Array;
   readonly #safe: Safeguards;
 
@@ -55,7 +58,10 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     this.#snapshots.push(snapshot);
   }
 
-  /** Of the regions that get these marks, those whose content must first be saved beside the newest snapshot. */
+  /**
+   * Given the regions that are about to get new marks, returns those whose content must first be saved with the newest
+   * snapshot.
+   */
   toKeep(marks: readonly (readonly [region: number, mark: number])[]): number[] {
     const newest = this.#snapshots.at(-1);
     if (newest === undefined) return [];
@@ -66,7 +72,7 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     return this.#safe.toKeep(marks.map(([region]) => region).filter(isOld));
   }
 
-  /** The regions have these marks from now on. */
+  /** Records the new marks of regions. */
   noted(marks: readonly (readonly [region: number, mark: number])[]): void {
     for (const [region, mark] of marks) {
       this.grow(region + 1);
@@ -78,7 +84,10 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     this.#marks = grown(this.#marks, regions);
   }
 
-  /** Where a region of a snapshot lies: beside this or a newer snapshot, or still in the volume itself. Undefined if it is all zeros. */
+  /**
+   * Returns where a region of a snapshot is stored: with this or a newer snapshot, or still in the volume itself.
+   * Returns undefined if it is all zeros.
+   */
   placeOf(snapshot: C, region: number): C | 'volume' | undefined {
     if (!((snapshot.marks[region] ?? 0) > 0)) return undefined;
     for (let at = this.#snapshots.indexOf(snapshot); at < this.#snapshots.length; at += 1) {
@@ -89,7 +98,7 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
     return 'volume';
   }
 
-  /** A region's content could not be saved, so the snapshots that need it are lost. Returns them. */
+  /** Drops and returns the snapshots that need a region whose content could not be saved. */
   lose(region: number): C[] {
     const lost = this.#snapshots.filter(
       (snapshot) => !snapshot.isDropped && this.placeOf(snapshot, region) === 'volume',
@@ -99,8 +108,9 @@ export class SnapshotChain<C extends Snapshot = Snapshot> {
   }
 
   /**
-   * A dropped snapshot that can be deleted, and the older one that must first get the regions that only it holds. The newest
-   * snapshot stays while there are older ones, since it still receives regions.
+   * Returns a dropped snapshot that can be deleted, and the older snapshot that must first receive the regions that
+   * only the dropped one holds. The newest snapshot is kept while there are older ones, because it still receives
+   * regions.
    */
   nextToGo(): { snapshot: C; into?: C; regions: number[] } | undefined {
     for (const [at, snapshot] of this.#snapshots.entries()) {

@@ -1,6 +1,11 @@
 /**
- * How a writer starts: it completes a handshake with all in-sync copies, resyncs what the last writer may have left
- * different, and then serves.
+ * The takeover with which a writer starts. It completes a handshake with all in-sync copies, resyncs what the last
+ * writer may have left different, and then serves.
+ *
+ * Two things must hold before the first request is served. First, all in-sync copies are equal. Writes that were in
+ * flight when the last writer stopped may have reached only some copies, so every region marked since the lowest `even`
+ * mark is copied from the newest copy. Otherwise reads would depend on which copy responds. Second, every lease of an
+ * earlier writer has expired. Otherwise that writer could still return old data while this one accepts new writes.
  */
 import type { Core, Peer } from './core.ts';
 import { firstMark, type Welcome } from './messages.ts';
@@ -9,7 +14,10 @@ import { beginMark } from './marks-and-resync.ts';
 import { greet, beat, mayLackAll } from './copies.ts';
 import { afterTakeover, expectedOf, isInStep, newestCopy } from './proof.ts';
 
-/** The marks of this generation are in use already: the record is older than the copies, as after a restore of the cluster. */
+/**
+ * Whether a copy already has marks of this generation. The record is then older than the copies, as after a restore of
+ * the cluster.
+ */
 const isNewer = (core: Core, { welcome }: Peer): boolean => {
   const first = firstMark(core.record.generation);
   return welcome!.even >= first || welcome!.marks.some((mark) => mark >= first);
@@ -17,9 +25,9 @@ const isNewer = (core: Core, { welcome }: Peer): boolean => {
 
 export class Takeover {
   readonly #core: Core;
-  /** Before this time another writer may still believe that it is the only one. */
+  /** The earliest time to serve. Before it, another writer may still believe that it is the only one. */
   #serveMs = 0;
-  /** Copies may have marks of this writer. */
+  /** Whether a resync has begun, so that copies may already have marks of this writer. */
   #hasResynced = false;
 
   constructor(core: Core) {
@@ -36,7 +44,10 @@ export class Takeover {
     } else if (peer.isWhole) this.restart(nowMs);
   }
 
-  /** A copy connected or disconnected during the takeover. New sessions are used, since writes in flight must finish first. */
+  /**
+   * Restarts the takeover after a copy connected or disconnected. New sessions are used, because writes in flight must
+   * finish first.
+   */
   restart(nowMs: number): void {
     const core = this.#core;
     core.state = 'greeting';
@@ -50,13 +61,13 @@ export class Takeover {
     for (const peer of core.peers.values()) if (peer.isWhole) greet(core, peer, nowMs);
   }
 
-  /** The next step, unless it has to wait. */
+  /** Advances the takeover by one step, unless it still has to wait. */
   step(nowMs: number): void {
     if (this.#core.state === 'greeting') this.#resync();
     if (this.#core.state === 'evening') this.#serve(nowMs);
   }
 
-  /** When all in-sync copies have answered. */
+  /** Chooses the source copy and starts the resync, once all in-sync copies have responded. */
   #resync(): void {
     const core = this.#core;
     const whole = [...core.peers.values()].filter(({ isWhole }) => isWhole);
@@ -67,7 +78,7 @@ export class Takeover {
       return;
     }
     if (empty.length > 0) {
-      // They are marked as behind first, and filled while the volume is in use.
+      // Empty copies are marked as behind first, and resynced while the volume is in use.
       for (const peer of empty) peer.trouble = 'lost';
       return;
     }
@@ -89,8 +100,8 @@ export class Takeover {
     this.#hasResynced = true;
     core.state = 'evening';
     core.isDue = true;
-    // A record from an older backup may call a copy in sync that has missed writes since; these are newer than its `even`
-    // mark.
+    // Resync from the lowest `even` mark. A record from an older backup may list a copy as in sync that has missed
+    // writes since, and those writes are newer than its `even` mark.
     core.syncedMark = Math.min(...whole.map(({ welcome }) => welcome!.even));
     core.durableMark = core.syncedMark;
     const regions: number[] = [];

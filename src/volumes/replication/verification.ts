@@ -1,9 +1,11 @@
 /**
- * Compares the copies that count as in sync with each other, because every proof (proof.ts) can have a mistake. A pass runs slowly in
- * the background, by the checksums that the copies have stored, or at once and from the data for `kontiki volume verify`.
+ * Compares the copies that count as in sync with each other, because any proof (proof.ts) can have a flaw. A background
+ * pass runs slowly and uses the checksums that the copies have stored. A pass for `kontiki volume verify` runs at full
+ * speed and reads the data.
  *
- * A difference goes into the record and is not repaired: both copies may be intact by their own checksums, and nothing says which
- * has the right bytes. Only a region that a copy cannot read is fetched from another one.
+ * A difference is written to the record, and is never repaired by a guess. Both copies may be intact according to their
+ * own checksums, and nothing shows which has the right bytes, so an automatic repair could overwrite the good copy with
+ * the bad one. Only a region that a copy cannot read is fetched from another copy.
  */
 import { awaitsVerification, type Mismatch, type Verified, type VerifyProgress } from '#src/volumes/record.ts';
 import { repair } from './copies.ts';
@@ -12,31 +14,34 @@ import { differingRanges } from './differences.ts';
 import { beginComparison } from './operations.ts';
 import { canCompare } from './proof.ts';
 
-/** The pace in the background: 4 MiB of the volume per second, for which 1 KiB per MiB is read and sent. */
+/** The pace of a background pass: 4 MiB of the volume per second, for which 1 KiB per MiB is read and sent. */
 const REGIONS_PER_TICK = 2;
-/** How many regions are compared concurrently by a pass that does not pause. */
+/** The number of regions that an unthrottled pass compares concurrently. */
 const CONCURRENT_REGIONS = 2;
-/** The first pass leaves the first seconds to the Pod that is starting. */
+/** The delay before the first pass, so that it does not compete with the starting Pod. */
 export const FIRST_PASS_MS = 10_000;
 const PASS_INTERVAL_MS = 24 * 60 * 60 * 1000;
-/** How often a region is tried before it counts as unreadable. It may be repaired in between. */
+/** The number of attempts before a region counts as unreadable. It may be repaired in between. */
 const ATTEMPTS_MAX = 3;
 
 interface Pass {
-  /** The request of `kontiki volume verify` that it answers. */
+  /** The `kontiki volume verify` request that this pass serves, if any. */
   readonly request: number | undefined;
   readonly peers: readonly Peer[];
-  /** The regions that are left; the last one is next. */
+  /** The remaining regions. The last one is compared next. */
   readonly regions: number[];
   readonly total: number;
-  /** Regions whose stored checksums differ, so that the data decides. */
+  /** The regions whose stored checksums differ, and whose data must therefore be compared. */
   readonly suspects: Set<number>;
   readonly failures: Map<number, number>;
   done: number;
   differing: number;
   unreadable: number;
   repaired: number;
-  /** For each region that differs, the one copy that disagrees with the other two, or ''. */
+  /**
+   * For each region that differs, the node of the one copy that disagrees with the other two, or '' if there is no such
+   * copy.
+   */
   readonly odd: Set<string>;
 }
 
@@ -46,12 +51,12 @@ export class Verification {
   #pass: Pass | undefined;
   #nextPassMs: number;
   #isHurried = false;
-  /** How many more regions a pass in the background may begin before the next tick. */
+  /** The number of regions that a background pass may still start before the next tick. */
   #allowance = 0;
   #inFlight = 0;
   /** The number of in-sync copies at the last step. */
   #inSync = Infinity;
-  /** What the record should say. A `mismatch` that is present and undefined is to be removed. */
+  /** The findings to be written to the record. A `mismatch` that is present but undefined must be removed from it. */
   #findings: { mismatch?: Mismatch | undefined; verified?: Verified } | undefined;
 
   constructor(core: Core, nowMs: number) {
@@ -68,7 +73,7 @@ export class Verification {
     return this.#isHurried || this.#findings !== undefined;
   }
 
-  /** The next pass begins now, and does not pause. */
+  /** Starts the next pass now, without throttling. */
   hurry(): void {
     this.#isHurried = true;
   }
@@ -77,7 +82,7 @@ export class Verification {
     this.#allowance = REGIONS_PER_TICK;
   }
 
-  /** The record with the findings that it lacks; undefined if it has them all. */
+  /** Returns the record with the findings added, or undefined if it already has them all. */
   unrecorded(): WriterRecord | undefined {
     if (this.#findings === undefined) return undefined;
     const { record } = this.#core;
@@ -93,7 +98,7 @@ export class Verification {
     for (const comparison of core.compared.verification.splice(0)) this.#evaluate(comparison);
     if (core.state !== 'serving' || core.closing !== undefined) return;
     const peers = [...core.peers.values()].filter(({ isWhole }) => isWhole);
-    // A copy may have joined in place of one that differed.
+    // Compare again, because a copy may have joined in place of one that differed.
     if (peers.length > this.#inSync && core.record.mismatch !== undefined) this.hurry();
     this.#inSync = peers.length;
     if (this.#pass !== undefined && !this.#isValid(this.#pass, peers)) {
@@ -105,13 +110,16 @@ export class Verification {
     if (this.#pass !== undefined) this.#continue(this.#pass, nowMs);
   }
 
-  /** The request that still has to be carried out. */
+  /** The verify request that still has to be carried out. */
   get #request(): number | undefined {
     const record = { ...this.#core.record, ...this.#findings };
     return awaitsVerification(record) ? record.verifyRequest : undefined;
   }
 
-  /** A pass starts over if other copies are in sync now. One in the background makes way for a request. */
+  /**
+   * Whether a pass may continue. It restarts if the set of in-sync copies has changed, and a background pass gives way
+   * to a verify request.
+   */
   #isValid(pass: Pass, peers: readonly Peer[]): boolean {
     const hasSamePeers = peers.length === pass.peers.length && peers.every((peer) => pass.peers.includes(peer));
     return hasSamePeers && (pass.request !== undefined || this.#request === undefined);
@@ -126,7 +134,7 @@ export class Verification {
       return undefined;
     }
     const written = [...marks.keys()].filter((region) => marks[region]! > 0);
-    // Each writer starts elsewhere, so that short-lived ones cover the volume together.
+    // Each writer starts at a different region, so that short-lived writers together cover the volume.
     const start = Math.floor(((record.generation * Math.SQRT2) % 1) * written.length);
     const regions = [...written.slice(start), ...written.slice(0, start)].reverse();
     return {
@@ -176,7 +184,8 @@ export class Verification {
       }
       return;
     }
-    // A copy that has reconnected may have failed its proof, and one under repair is known to differ.
+    // The result is inconclusive if a copy has reconnected, because it may have failed its proof, or is under repair,
+    // because it is known to differ.
     const isConclusive = sides.every(
       ({ peer, session, checksums }) =>
         checksums !== undefined && peer.session === session && peer.isWhole && peer.todo?.has(region) === false,
@@ -206,7 +215,8 @@ export class Verification {
   #finish(pass: Pass, nowMs: number): void {
     const { request, total, differing, unreadable, repaired } = pass;
     const nodes = namesOf(pass);
-    // A copy that is behind at the moment may bring a difference back with it.
+    // The mismatch is cleared only if all copies took part. A copy that is currently behind may bring a difference
+    // back.
     const hasAll = this.#core.record.copies.every(({ node }) => nodes.includes(node));
     const findings = { ...this.#findings };
     if (differing > 0) findings.mismatch = mismatchIn(pass);

@@ -1,9 +1,9 @@
 /**
- * The single writer of a volume. It takes the volume over, sends each write to all copies, excludes silent ones, and fills
- * those that return. Requests are answered in any order; data is passed by reference.
+ * The single writer of a volume. It takes the volume over, sends each write to all copies, excludes unresponsive
+ * copies, and resyncs those that return. Requests are answered in any order, and data is passed by reference.
  *
- * greeting → evening (resync) → serving → ended. A writer that has ended fails all requests; the next one has a new
- * generation.
+ * Its states are greeting → evening (resync) → serving → ended. A writer that has ended fails all requests, and the
+ * next writer has a new generation.
  * Read next: core.ts (its state, and which file does what).
  */
 import { assert } from '#src/base/fault.ts';
@@ -38,12 +38,12 @@ import { Verification } from './verification.ts';
 
 export type { Answer, SnapshotAnswer, WriterRecord } from './core.ts';
 
-/** The limits of requests, and of bytes of writes, in flight before `isFull` is true. */
+/** The limits on requests and on bytes of writes in flight, at which `isFull` becomes true. */
 export const REQUESTS_MAX = 256;
 export const BYTES_MAX = 16 * REGION_BYTES;
 /**
- * A request that waits this long for copies or the cluster ends the writer. Shorter outages only delay requests, so no file
- * system becomes read-only.
+ * The writer stops if a request waits this long for copies or the cluster. Shorter outages only delay requests, so that
+ * no file system becomes read-only.
  */
 export const PATIENCE_MS = 60_000;
 /** The retry delay for an unanswered change of the record. */
@@ -57,7 +57,10 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   #discards: { request: number; at: number; length: number }[] = [];
   #asked: { revision: number | undefined; text: string; atMs: number } | undefined;
 
-  /** `record`: committed, with this node as its writer and a new generation. The caller then opens links to all copies (`linked`). */
+  /**
+   * `record` must be committed, with this node as the writer and a new generation. The caller then opens links to all
+   * copies, and reports them with `linked`.
+   */
   constructor(options: { node: string; record: R; nowMs: number; safeguards?: Safeguards }) {
     const { node, record, nowMs, safeguards = SAFEGUARDS } = options;
     assert(record.writer === node, `the writer in the record is ${record.writer}, not ${node}`);
@@ -80,28 +83,28 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   get endReason(): EndReason | undefined {
     return this.#core.endReason;
   }
-  /** Increases with every request to the copies. */
+  /** A counter that increases with every operation sent to the copies. */
   get asked(): number {
     return this.#core.nextId;
   }
-  /** True if the caller should read no more requests before some are answered. */
+  /** Whether the caller should stop reading requests until some are answered. */
   get isFull(): boolean {
     const { operations, held, bytes } = this.#core;
     return operations.size + held.length >= REQUESTS_MAX || bytes >= BYTES_MAX;
   }
-  /** For each copy the number of regions that it lacks; undefined while it has not answered. */
+  /** The number of regions that each copy lacks, or undefined for a copy that has not responded yet. */
   get missing(): Record<string, number | undefined> {
     return Object.fromEntries([...this.#core.peers.values()].map(({ node, todo }) => [node, todo?.size]));
   }
-  /** Of the comparison that `kontiki volume verify` has asked for; undefined if none is running. */
+  /** The progress of the comparison that `kontiki volume verify` requested, or undefined if none is running. */
   get verifying(): VerifyProgress | undefined {
     return this.#verification.requestedProgress;
   }
-  /** Counts the regions that were compared between in-sync copies. */
+  /** The number of regions that have been compared between in-sync copies. */
   get comparedRegions(): number {
     return this.#verification.comparedRegions;
   }
-  /** Whether a comparison that `compareNow` has asked for is unfinished, or its result is not in the record yet. */
+  /** Whether a comparison requested by `compareNow` is unfinished, or its result is not in the record yet. */
   get isComparing(): boolean {
     return this.#verification.isBusy;
   }
@@ -109,15 +112,15 @@ export class Writer<R extends WriterRecord = WriterRecord> {
   // ── requests ────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * Answered at once, like a disk with a write cache: unflushed data may be lost in a crash. `data` is not copied, and must
-   * not change until it is freed (`take`). Writes to new regions are answered when all copies have them, since a disk may be
-   * full.
+   * Writes data. The request is answered at once, as by a disk with a write cache, so unflushed data may be lost in a
+   * crash. Writes to new regions are answered only when all copies have them, because a disk may be full. `data` is not
+   * copied, and must not change until it is freed (`take`).
    */
   write(request: number, at: number, data: Uint8Array, nowMs: number): void {
     ask(this.#core, { type: 'write', at, length: data.length, data, request }, nowMs);
   }
 
-  /** Writes zeros, for which disks need no space. */
+  /** Zeroes a range, which then takes no disk space. */
   discard(request: number, at: number, length: number, nowMs: number): void {
     this.#discards.push({ request, at, length });
     this.#advance(nowMs, true);
@@ -127,31 +130,40 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     ask(this.#core, { type: 'read', at, length, request }, nowMs);
   }
 
-  /** Answered when all writes that were acknowledged before are on the disks of all in-sync copies. */
+  /**
+   * Flushes the volume. The request is answered when all previously acknowledged writes are durable on all in-sync
+   * copies.
+   */
   flush(request: number, nowMs: number): void {
     ask(this.#core, { type: 'flush', at: 0, length: 0, request }, nowMs);
   }
 
-  /** Answered when the copies have a snapshot with all earlier writes and no later ones. Only one is taken at a time. */
+  /**
+   * Takes a snapshot. The request is answered when the copies have a snapshot with all earlier writes and no later
+   * ones. Only one is taken at a time.
+   */
   snapshot(request: number, about: Uint8Array, nowMs: number): void {
     askSnapshot(this.#core, { request, about });
     this.#advance(nowMs, true);
   }
 
-  /** Compares the in-sync copies by their stored checksums, without the pauses that spare a Pod. */
+  /** Compares the in-sync copies by their stored checksums, without the throttling that protects a Pod. */
   compareNow(nowMs: number): void {
     this.#verification.hurry();
     this.#advance(nowMs, true);
   }
 
-  /** Ends once all requests are answered. The next writer then has nothing to wait for, and nothing to resync. */
+  /**
+   * Stops the writer once all requests are answered. The next writer then has nothing to wait for, and nothing to
+   * resync.
+   */
   close(nowMs: number): void {
     this.#core.closing ??= 'asked';
     if (this.state !== 'serving') end(this.#core, 'closed');
     this.#advance(nowMs, true);
   }
 
-  /** Ends at once, because its record is no longer valid. */
+  /** Stops the writer at once, because its record is no longer valid. */
   abandon(): void {
     end(this.#core, 'replaced');
   }
@@ -164,7 +176,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
 
   // ── news ────────────────────────────────────────────────────────────────────────────────────
 
-  /** A link to this node was opened. Messages sent over an older one may or may not have arrived. */
+  /** Called when a link to the given node has opened. Messages sent over an older link may or may not have arrived. */
   linked(node: string, nowMs: number): void {
     const peer = this.#core.peers.get(node);
     if (peer === undefined || this.state === 'ended') return;
@@ -186,11 +198,11 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       dropHopelessRepairs(core);
       for (const peer of gone) forget(core, peer, nowMs);
       for (const peer of left) leave(core, peer, nowMs);
-      // There may be a link already.
+      // Greet new copies now, because a link to their node may already be open.
       for (const peer of added) greet(core, peer, nowMs);
     } else {
       for (const peer of left) peer.link = 'none';
-      // The copy from which the others were resynced may be among them.
+      // Restart the takeover, because the resync source may be among the copies that left.
       if (core.state === 'evening' && left.length + gone.length > 0) this.#takeover.restart(nowMs);
     }
     settleAll(core, nowMs);
@@ -221,7 +233,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
       else refusedByDisk(core, { peer, operation, error }, nowMs);
     } else if (message.type === 'damaged') repair(core, peer, message.region);
     else {
-      // A change of the record may have waited for this.
+      // A change of the record may have been waiting for this heartbeat response.
       core.isDue ||= !isConfirmed(peer, nowMs);
       peer.confirmedMs = message.sentMs;
       peer.leaseMs = message.sentMs + LEASE_MS - LEASE_MARGIN_MS;
@@ -230,7 +242,7 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     this.#advance(nowMs);
   }
 
-  /** To be called every TICK_MS. */
+  /** Runs the writer's timers. Call it every `TICK_MS`. */
   tick(nowMs: number): void {
     const core = this.#core;
     if (core.state === 'ended') return;
@@ -265,7 +277,10 @@ export class Writer<R extends WriterRecord = WriterRecord> {
     if (core.state === 'ended') this.#discard(nowMs);
   }
 
-  /** Regions that were never written are zeros already. All others are answered at once, as writes are. */
+  /**
+   * Processes queued discards. Regions that were never written are skipped, because they are already zero. A discard is
+   * answered at once, like a write.
+   */
   #discard(nowMs: number): void {
     const core = this.#core;
     if (core.state !== 'serving' && core.state !== 'ended') return;

@@ -1,6 +1,6 @@
 /**
- * A machine's cache of a shared volume, valid until the home recalls it (leases.ts): names, attributes, and the content of
- * small files. Pure; mount.ts consults it before it asks the home.
+ * A machine's cache of a shared volume: names, attributes, and the content of small files. Entries are valid until the
+ * volume's home server recalls them (leases.ts). mount.ts consults the cache before it sends a request. Pure.
  */
 import { assert } from '#src/base/fault.ts';
 import { LIMITS, type Limits } from './limits.ts';
@@ -8,43 +8,48 @@ import { ATTRIBUTES, ENTRY, entriesIn } from './protocol.ts';
 
 const NAME_BYTES_MAX = 255;
 const BLOCK_PLACES = 1024;
-/** The most and the fewest files that are prefetched at once. */
+/** The maximum and minimum number of files that are prefetched at once. */
 const PREFETCH_MAX = 64;
 const PREFETCH_MIN = 4;
 /** How many names are examined for one prefetch. */
 const STEPS_MAX = 1000;
-/** After this many prefetch misses in a row, the program is taken to read in another order. */
+/** After this many prefetch misses in a row, the program is assumed to read in a different order. */
 const MISSES_MAX = 8;
-/** All files of a smaller folder are prefetched soon, whatever the order. */
+/**
+ * The folder size from which the read order matters. In a smaller folder, all files are soon prefetched regardless of
+ * the order.
+ */
 const ORDERED_MIN = 256;
 const S_IFMT = 0o170000;
 const S_IFREG = 0o100000;
-/** The name exists, and nothing more is known about it. */
+/** The placeholder for a name that exists but whose file number is unknown. */
 const UNKNOWN = -1n;
 const NOTHING = Buffer.alloc(0);
 
 interface File {
-  /** Of its attributes. */
+  /** The slot of the file's attributes in the attribute buffer. */
   place: number;
-  /** False if a local request has changed them. */
+  /** False if a local request has changed the attributes. */
   isCurrent: boolean;
   folder: bigint | undefined;
 }
 
 interface Folder {
-  /** The number of each file; 0: there is none. In the order of the listing. */
+  /** The file number for each name, or 0 if the name does not exist, in listing order. */
   names: Map<string, bigint>;
-  /** The listing is complete: other names do not exist. */
+  /** True if the listing is complete, so that other names do not exist. */
   isWhole: boolean;
-  /** Files that were opened for reading, and those that were prefetched and not opened yet. */
+  /**
+   * The number of files that were opened for reading. `unread` counts those that were prefetched but not opened yet.
+   */
   reads: number;
   unread: number;
   isAsked: boolean;
   /** Consecutive opens of files that were not prefetched. */
   misses: number;
-  /** The index in ORDERS of the order in which the program seems to read; past the end for none. */
+  /** The index in ORDERS of the order in which the program seems to read, or an index past the end if none fits. */
   order: number;
-  /** The names after those that were prefetched. */
+  /** The files that follow the prefetched ones. */
   rest: Iterator<bigint> | undefined;
 }
 
@@ -62,8 +67,8 @@ export function dropOldest<K>(
 }
 
 /**
- * The attributes of all files in one buffer: 100,000 files take 280 MB of this process with a Buffer each, and 80 MB this
- * way.
+ * Stores the attributes of all files in shared buffers. For 100,000 files this takes 80 MB, compared with 280 MB for
+ * one Buffer each.
  */
 class Attributes {
   readonly #blocks: Buffer[] = [];
@@ -87,14 +92,17 @@ class Attributes {
   }
 }
 
-/** Copies into its own memory: a slice would retain the entire message from the link, or Node's shared pool of 64 KiB. */
+/**
+ * Copies data into a buffer of its own. A slice would retain the entire message from the link, or Node's shared pool of
+ * 64 KiB.
+ */
 function copyOf(data: Buffer): Buffer {
   const copy = Buffer.allocUnsafeSlow(data.length);
   data.copy(copy);
   return copy;
 }
 
-/** A handle has the inode in its lower half (files.ts). */
+/** Swaps the halves of a file number, which has the inode number in its lower half (files.ts). */
 const halvesSwapped = (node: bigint): bigint => (BigInt.asUintN(32, node) << 32n) | (node >> 32n);
 
 /**
@@ -120,7 +128,7 @@ const ORDERS: ((names: ReadonlyMap<string, bigint>) => Iterable<bigint>)[] = [
       .map(halvesSwapped),
 ];
 
-/** Those behind `node`. */
+/** Returns an iterator over the files that follow `node`. */
 function after(node: bigint, nodes: Iterable<bigint>): Iterator<bigint> {
   const rest = nodes[Symbol.iterator]();
   for (let next = rest.next(); next.done !== true && next.value !== node;) next = rest.next();
@@ -130,14 +138,14 @@ function after(node: bigint, nodes: Iterable<bigint>): Iterator<bigint> {
 const isFile = (attributes: Buffer): boolean => (attributes.readUInt32LE(60) & S_IFMT) === S_IFREG;
 
 export class Cache {
-  /** In the order in which they were last learned. */
+  /** The cached files, in the order in which they were last updated. */
   readonly #files = new Map<bigint, File>();
   #attributes = new Attributes();
   readonly #folders = new Map<bigint, Folder>();
   #names = 0;
   readonly #contents = new Map<bigint, Buffer>();
   #contentBytes = 0;
-  /** Requests in flight that change a file. Responses about it meanwhile may be stale. */
+  /** The number of in-flight requests that change each file. Responses about the file may be stale meanwhile. */
   readonly #changing = new Map<bigint, number>();
 
   readonly #limits: Limits;
@@ -146,7 +154,7 @@ export class Cache {
     this.#limits = limits;
   }
 
-  /** The result must be read before the cache is changed. */
+  /** Returns a file's cached attributes. The result must be read before the cache is changed. */
   attributes(node: bigint): Buffer | undefined {
     const file = this.#files.get(node);
     return file?.isCurrent === true ? this.#attributes.at(file.place) : undefined;
@@ -157,16 +165,16 @@ export class Cache {
     return attributes !== undefined && isFile(attributes);
   }
 
-  /** The number of the file with this name; 0n: there is none. */
+  /** Returns the number of the file with this name, or 0n if it is known not to exist. */
   child(folder: bigint, name: string): bigint | undefined {
     const known = this.#folders.get(folder);
-    // For a longer name the home returns ENAMETOOLONG.
+    // For a longer name, the home server must return ENAMETOOLONG.
     const isMissing = known?.isWhole === true && name.length <= NAME_BYTES_MAX;
     const node = known?.names.get(name) ?? (isMissing ? 0n : undefined);
     return node === UNKNOWN ? undefined : node;
   }
 
-  /** The entire content, if the file is small. */
+  /** Returns the entire cached content of a small file. */
   content(node: bigint): Buffer | undefined {
     const attributes = this.attributes(node);
     if (attributes === undefined) return undefined;
@@ -193,7 +201,7 @@ export class Cache {
     assert(this.#contentBytes <= this.#limits.cachedBytes, 'the cache has % bytes', this.#contentBytes);
   }
 
-  /** `node`: 0n if there is none. */
+  /** Caches a name lookup. `node` is 0n if the name does not exist. */
   learnName(folder: bigint, name: string, node: bigint): void {
     const { names } = this.#folder(folder);
     if (!names.has(name)) this.#names += 1;
@@ -202,12 +210,12 @@ export class Cache {
     assert(this.#names >= names.size || !this.#folders.has(folder), 'the cache counts only % names', this.#names);
   }
 
-  /** It was made here, and is empty. */
+  /** Records that a folder was just created by this machine, and is empty. */
   learnEmptyFolder(folder: bigint): void {
     this.#folder(folder).isWhole = true;
   }
 
-  /** A piece of a listing with attributes. */
+  /** Caches one chunk of a folder listing, with attributes. */
   learnListing(folder: bigint, answer: Buffer): void {
     for (const { name, node, at } of entriesIn(answer)) {
       this.learnName(folder, name, node);
@@ -217,7 +225,9 @@ export class Cache {
 
   // ── what is old ─────────────────────────────────────────────────────────────────────────────
 
-  /** A local request is changing this file. A folder's names stay cached, since the caller updates them. */
+  /**
+   * Records that a local request is changing this file. A folder's names stay cached, because the caller updates them.
+   */
   begin(node: bigint): void {
     this.#changing.set(node, (this.#changing.get(node) ?? 0) + 1);
     const known = this.#files.get(node);
@@ -231,7 +241,7 @@ export class Cache {
     else this.#changing.set(node, count);
   }
 
-  /** Others have changed it, too. */
+  /** Drops everything cached about a file or folder, because other machines have changed it too. */
   forget(node: bigint): void {
     this.forgetFile(node);
     this.forgetFolder(node);
@@ -244,13 +254,13 @@ export class Cache {
     this.dropContent(node);
   }
 
-  /** A local request has removed it. */
+  /** Drops a name that a local request has removed. */
   forgetName(folder: bigint, name: string): void {
     const known = this.#folders.get(folder);
     if (known?.names.delete(name) === true) this.#names -= 1;
   }
 
-  /** A local request has renamed it. With `isExchange`, the other file gets the old name. */
+  /** Applies a rename by a local request. With `isExchange`, the other file gets the old name. */
   renamed([folder, name]: [bigint, string], [to, newName]: [bigint, string], isExchange: boolean): void {
     const node = this.child(folder, name) ?? UNKNOWN;
     const other = this.child(to, newName) ?? UNKNOWN;
@@ -266,7 +276,7 @@ export class Cache {
     this.#contentBytes -= data.length;
   }
 
-  /** All but the requests in flight. */
+  /** Clears the cache, except for the tracking of requests in flight. */
   clear(): void {
     this.#files.clear();
     this.#attributes = new Attributes();
@@ -278,8 +288,8 @@ export class Cache {
   // ── what will be read ───────────────────────────────────────────────────────────────────────
 
   /**
-   * A program opens this file for reading. Returns files of the same folder to prefetch; the more it has read there, the more
-   * files. The caller reports those it fetches to `brought`.
+   * Records that a program opened this file for reading, and returns files of the same folder to prefetch. The more it
+   * has read there, the more files are returned. The caller reports the fetched files to `brought`.
    */
   opened(
     node: bigint,
@@ -319,7 +329,7 @@ export class Cache {
     return { parent, found };
   }
 
-  /** `count`: of those that came. */
+  /** Records that a prefetch has finished. `count` is the number of files that arrived. */
   brought(parent: bigint, count: number): void {
     const folder = this.#folders.get(parent);
     if (folder !== undefined) [folder.isAsked, folder.unread] = [false, count];

@@ -16,7 +16,7 @@ import { ATTRIBUTES } from './protocol.ts';
 
 /** How long a kernel may cache a name or attributes. */
 const VALID_SECONDS = 1n;
-/** FATTR_ of linux/fuse.h. */
+/** The FATTR_* flags of linux/fuse.h. */
 const SET = {
   MODE: 1,
   UID: 2,
@@ -38,7 +38,7 @@ const SECOND_NS = 1_000_000_000n;
 export class FileAttributes {
   readonly #libc: HomeFileSystem;
   readonly #status = Buffer.alloc(256);
-  /** Other machines have just read the file that the present request writes. */
+  /** Whether other machines have just read the file that the current request writes. */
   isDisputed = false;
 
   constructor(fileSystem: HomeFileSystem) {
@@ -90,7 +90,7 @@ export class FileAttributes {
     return answer;
   }
 
-  /** A folder with S_ISGID has already set the group. */
+  /** Sets the owner of a new file. In a folder with S_ISGID, the group is already set. */
   setOwner(uid: number, gid: number, folder: number, name: Buffer): void {
     const libc = this.#libc;
     libc.statx(folder, EMPTY, AT_EMPTY_PATH, STATX_ALL, this.#status);
@@ -131,9 +131,13 @@ export class FileAttributes {
   }
 
   /**
-   * Makes a change of the content, and sees to it that the time of a disputed file rises. Kernels keep their pages while a file's
-   * size and time are the same, and before Linux 6.13 the time moves only every few milliseconds. A program that takes a lock
-   * would then read what the file was before the last holder's write.
+   * Applies a content change, and makes sure that the modification time increases if other machines have just used the
+   * file.
+   *
+   * A client kernel keeps its cached pages as long as a file's size and modification time are unchanged. Before Linux
+   * 6.13, that time advances only every few milliseconds, so two writes in quick succession can leave both the same. A
+   * program on another machine that then takes a lock would read the file as it was before the last holder's write,
+   * which breaks the promise that locks make writes visible.
    */
   modify(at: number, change: () => number): number {
     if (!this.isDisputed) return change();

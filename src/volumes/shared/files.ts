@@ -13,7 +13,7 @@ import { ENTRY, ERRNO, IS_NEW_AT, nodesIn, O, OP, OPEN_BYTES, versionIn, type Re
 
 const NAMES_BYTES = 64 * 1024;
 const COPY_BYTES_MAX = 16 * 1024 * 1024;
-/** POSIX_FADV_WILLNEED. */
+/** The value of POSIX_FADV_WILLNEED. */
 const WILL_NEED = 3;
 /** Flags that ask to clear S_ISUID and S_ISGID: FUSE_WRITE_KILL_SUIDGID, FUSE_OPEN_KILL_SUIDGID. */
 const WRITE_KILL_SUIDGID = 4;
@@ -24,7 +24,7 @@ const textTo = (bytes: Buffer, from: number): [text: Buffer, next: number] => {
   if (end === 0) throw new FileError(ERRNO.EINVAL);
   return [bytes.subarray(from, end), end];
 };
-/** Refuses ACLs, which the kernels that check permissions do not see here. */
+/** Rejects ACLs, because the client kernels that check permissions would not see them. */
 function refuseAcls(name: Buffer): void {
   if (name.toString('latin1').startsWith('system.posix_acl')) throw new FileError(ERRNO.EOPNOTSUPP);
 }
@@ -51,12 +51,12 @@ export class Files {
     this.#inodes.release(node, count);
   }
 
-  /** The file with this name, which ends with a zero; undefined if there is none. */
+  /** Looks up a null-terminated name in a folder. Returns undefined if there is no such file. */
   child(folder: bigint, name: Buffer): bigint | undefined {
     try {
       return this.#inodes.nodeAt(this.#inodes.folder(folder), name);
     } catch {
-      // A caller that needs more than its number gets the error.
+      // The error is ignored here. A caller that needs more than the file's number gets it later.
       return undefined;
     }
   }
@@ -71,7 +71,7 @@ export class Files {
     return Number(bavail * bsize);
   }
 
-  /** Returns the content of the answer. Throws a FileError. */
+  /** Executes a request and returns the response body. Throws a FileError. */
   answer(request: Request, isDisputed = false): Buffer | Promise<Buffer> {
     this.#attributes.isDisputed = isDisputed;
     const { operation, node, body } = request;
@@ -231,7 +231,7 @@ export class Files {
       try {
         libc.mknodat(folder, name, S_IFREG | (mode & 0o7777), 0n);
       } catch (error) {
-        // Another machine was faster.
+        // Another machine created the file first.
         if (!(error instanceof FileError) || error.errno !== ERRNO.EEXIST || (flags & O.EXCL) !== 0) throw error;
         isNew = false;
       }
@@ -259,7 +259,10 @@ export class Files {
     }
   }
 
-  /** The attributes follow, so that a machine can tell whether its cached content is current. */
+  /**
+   * Builds the response to an open. The attributes are appended, so that a machine can tell whether its cached content
+   * is current.
+   */
   #opened(node: bigint, flags: number, openFlags: number): Buffer {
     const descriptor = this.#inodes.descriptorOf(node);
     if ((flags & O.TRUNC) !== 0) {
@@ -269,7 +272,10 @@ export class Files {
     return Buffer.concat([Buffer.alloc(16), this.#attributes.answer(descriptor).subarray(16)]);
   }
 
-  /** Opening a small file for reading returns its content, unless the caller has this version. */
+  /**
+   * Appends the content to the response when a small file is opened for reading, unless the caller already has this
+   * version.
+   */
   #withContent(node: bigint, body: Buffer, opened: Buffer): Buffer {
     const size = Number(opened.readBigUInt64LE(16 + 8));
     const isRead = (body.readUInt32LE(0) & (O.ACCMODE | O.TRUNC)) === 0;
@@ -282,7 +288,10 @@ export class Files {
     return answer.subarray(0, opened.length + length);
   }
 
-  /** Prefetches small files: for each its number (u64), length (u64), attributes and content. Other files are skipped. */
+  /**
+   * Returns small files for a prefetch: for each its number (u64), length (u64), attributes and content. Other files
+   * are skipped.
+   */
   #prefetch(nodes: readonly bigint[]): Buffer {
     const found: { node: bigint; head: Buffer; size: number }[] = [];
     let bytes = 0;
@@ -300,7 +309,7 @@ export class Files {
         // All reads are started before the first is awaited.
         this.#libc.posix_fadvise(this.#inodes.descriptorOf(node), 0n, BigInt(size), WILL_NEED);
       } catch {
-        // It was deleted, or is no file.
+        // The file was deleted, or is not a regular file.
       }
     }
     const parts = found.flatMap(({ node, head, size }) => {
@@ -371,7 +380,7 @@ export class Files {
     return answer;
   }
 
-  /** Names with their offsets, as from getdents64(2); with `isPlus`, also their attributes. */
+  /** Lists a folder's names with their offsets, as getdents64(2) does. With `isPlus`, their attributes are included. */
   #list(node: bigint, body: Buffer, isPlus: boolean): Buffer {
     const libc = this.#libc;
     const folder = this.#inodes.folder(node);
@@ -388,7 +397,7 @@ export class Files {
         const next = length + headBytes + ((24 + name.length - 1 + 7) & ~7);
         if (next > answer.length) return answer.subarray(0, length);
         if (isPlus) {
-          // The kernel makes no inodes of `.` and `..`.
+          // The kernel creates no inodes for `.` and `..`.
           const isDots = name.length <= 3 && name[0] === 46 && (name.length === 2 || name[1] === 46);
           if (!isDots) this.#putEntry(answer, length, folder, name);
         }

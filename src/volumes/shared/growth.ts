@@ -1,6 +1,7 @@
 /**
- * Grows the file system of a shared volume at its home, whose kubelet may have no Pod that would ask for that. It compares
- * sizes and does not react to single changes, so a change that came during a mount or an upgrade is not missed.
+ * Grows the file system of a shared volume on its home server, whose kubelet may have no Pod that would request that.
+ * It compares sizes rather than reacting to single changes, so a change that arrived during a mount or an upgrade is
+ * not missed.
  * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/device.ts.
  */
 import { backoffMs } from '#src/base/backoff.ts';
@@ -8,16 +9,19 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
-/** Each attempt may make programs wait for a remount, so the pause doubles. */
+/** The retry backoff. The pause doubles, because each attempt may make programs wait for a remount. */
 const RETRY = { firstMs: 2000, maxMs: 600_000 };
 
 export interface GrowthHost {
   clock: Clock;
   problems: ProcessProblems;
-  /** The size that the file system should have and does not; undefined if it has it, or if the home is not here. */
+  /**
+   * Returns the size that the file system must still grow to. Undefined if it has that size, or if this node is not the
+   * volume's home server.
+   */
   missingSize(id: string): number | undefined;
   growMounted(id: string, bytes: number): Promise<unknown>;
-  /** The file system grows while it is unmounted. */
+  /** Remounts the volume, and grows the file system while it is unmounted. */
   mountAnew(id: string): Promise<void>;
   log(message: string): void;
 }
@@ -32,7 +36,7 @@ export class Growth {
     this.#host = host;
   }
 
-  /** Called when the record changes, and when the home starts. */
+  /** Starts growing a volume if needed. Called when its record changes, and when its home server starts. */
   check(id: string): void {
     const waiting = this.#attempts.get(id);
     const isOver = waiting !== undefined && this.#host.missingSize(id) === undefined;
@@ -67,7 +71,7 @@ export class Growth {
     try {
       await this.#host.growMounted(id, bytes);
     } catch (error) {
-      // A mounted ext4 does not grow on every machine.
+      // Not every machine can grow a mounted ext4 file system.
       reason = messageOf(error);
       if (!this.#isStopped) await this.#host.mountAnew(id);
     }

@@ -1,13 +1,18 @@
-/** The pipe between the volume process and the process of a home. */
+/** The pipe between the volume process and the process of a shared volume's home server. */
 import type { Pipe } from './ports.ts';
 
-/** Frame kinds: a machine's link has closed; the volume is unused. */
+/**
+ * The kinds of control frames. The first two report that a machine's link has closed, and that the volume is unused.
+ */
 export const CLOSED = 100;
 export const IDLE = 101;
 export const READY = 102;
 export const FINISH = 103;
 export const FINISHED = 104;
-/** Length of the rest (u32), length of the machine's name (u16), the name, the frame. */
+/**
+ * Writes a frame to the pipe: the length of the rest (u32), the length of the machine's name (u16), the name, and the
+ * frame.
+ */
 export function writeTo(pipe: Pipe, client: string, bytes: Uint8Array): void {
   const length = Buffer.byteLength(client);
   const head = Buffer.allocUnsafe(6 + length);

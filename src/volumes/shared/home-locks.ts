@@ -1,6 +1,7 @@
 /**
- * The home's side of file locks: it answers GETLK, SETLK and SETLKW from a table (locks.ts), and takes back the locks that
- * machines had before. After a change of home it grants no new lock until all machines have had time for that. Pure.
+ * The home server's side of file locks. It handles GETLK, SETLK and SETLKW with a lock table (locks.ts), and restores
+ * the locks that machines held before. After the home server has changed, it grants no new lock until all machines have
+ * had time to reclaim theirs. Pure.
  */
 import { dropOldest } from './cache.ts';
 import { END, LockTable, wholeFile, type Lock } from './locks.ts';
@@ -20,13 +21,13 @@ export class HomeLocks {
   readonly #table = new LockTable((ticket) => this.#woken(ticket));
   /** Requests that wait for a lock, by ticket. */
   readonly #waiting = new Map<string, Asked>();
-  /** Requests that wait for the end of the grace period, by ticket; undefined after it. */
+  /** The requests that wait for the end of the grace period, keyed by ticket. Undefined once it is over. */
   #delayed: Map<string, Asked> | undefined;
-  /** The number of locks that were granted so far: the time of this class. */
+  /** The number of locks granted so far, which serves as this class's logical clock. */
   #grants = 0;
-  /** When a lock was last granted on each file, and when an exclusive one. */
+  /** For each file, the logical time of the last lock grant, and of the last exclusive one. */
   readonly #granted = new Map<bigint, { any: number; exclusive: number }>();
-  /** When the locks of each machine were last dropped. */
+  /** The logical time at which each machine's locks were last dropped. */
   readonly #dropped = new Map<string, number>();
   readonly #answer: (session: Session, request: Request, errno: number, body?: Buffer) => void;
 
@@ -35,7 +36,7 @@ export class HomeLocks {
     this.#answer = answer;
   }
 
-  /** GETLK, SETLK or SETLKW. */
+  /** Handles GETLK, SETLK or SETLKW. */
   ask(session: Session, request: Request): void {
     const { operation, node, body, unique } = request;
     const wish = lockIn(session.client, node, body);
@@ -60,7 +61,10 @@ export class HomeLocks {
     for (const { session, request } of delayed) this.ask(session, request);
   }
 
-  /** FLUSH ends the locks of fcntl of its process, and RELEASE the flock of its open file. Both have the owner at one offset. */
+  /**
+   * Releases locks on close. FLUSH ends the fcntl locks of its process, and RELEASE ends the flock of its open file.
+   * Both requests have the owner at the same offset.
+   */
   closed({ client }: Session, { node, body }: Request, kind: Lock['kind']): void {
     this.#table.free(wholeFile({ client, owner: String(body.readBigUInt64LE(16)), file: node, kind }));
   }
@@ -70,7 +74,7 @@ export class HomeLocks {
     if (asked !== undefined) this.#answer(session, asked.request, ERRNO.EINTR);
   }
 
-  /** The request no longer waits, if it did. */
+  /** Cancels a waiting lock request. Returns it if it was waiting. */
   cancel(session: Session, unique: bigint): Asked | undefined {
     const ticket = ticketOf(session, unique);
     const asked = this.#waiting.get(ticket) ?? this.#delayed?.get(ticket);
@@ -80,8 +84,12 @@ export class HomeLocks {
   }
 
   /**
-   * Gives the machine exactly the locks of its hello, and those that its pending requests were granted. It loses all on a file
-   * that another machine has locked in between, even if that lock is free again: the file may have changed under it.
+   * Restores a reconnecting machine's locks: exactly those in its hello, plus those granted to its pending requests.
+   *
+   * The machine loses all its locks on any file that another machine has locked in a conflicting way in between, even
+   * if that lock is free again. The other machine may have changed the file under its lock. If the old lock were simply
+   * restored, the returning program would go on writing as if it had held the lock all along, based on data that is out
+   * of date.
    */
   reclaim(
     session: Session,
@@ -99,7 +107,7 @@ export class HomeLocks {
     session.lost = lost.union(this.#table.reclaim(client, kept));
   }
 
-  /** The machine is gone. */
+  /** Drops the locks and waiting requests of a machine whose session has ended. */
   forget(session: Session): void {
     for (const unique of session.running) this.cancel(session, unique);
     this.#dropped.set(session.client, this.#grants);
@@ -119,7 +127,8 @@ export class HomeLocks {
 
   #grant({ session, request }: Asked): void {
     const lock = lockIn(session.client, request.node, request.body);
-    // During the grace period an owner gets only what it has already.
+    // During the grace period, an owner is granted only locks that it already holds, so these are not recorded as new
+    // grants.
     if (this.#delayed === undefined) this.#noteGrant(lock);
     session.locked(request.unique, lock);
     this.#answer(session, request, 0);
@@ -133,7 +142,7 @@ export class HomeLocks {
     dropOldest(this.#granted, LOCKS_MAX);
   }
 
-  /** The response to GETLK. */
+  /** Builds the response to GETLK, which describes a conflicting lock. */
   #holderFor(wish: Lock, body: Buffer): Buffer {
     const other = this.#table.conflict(wish);
     const answer = Buffer.from(body.subarray(16, 40));
@@ -142,7 +151,7 @@ export class HomeLocks {
       answer.writeBigUInt64LE(BigInt(other.start), 0);
       answer.writeBigUInt64LE(other.end === END ? OFFSET_MAX : BigInt(other.end), 8);
       answer.writeUInt32LE(other.isExclusive ? LOCK.EXCLUSIVE : LOCK.SHARED, 16);
-      // A process of another machine has no pid here.
+      // The pid of a process on another machine means nothing to the caller, so it is reported as 0.
       answer.writeInt32LE(other.client === wish.client ? other.pid : 0, 20);
     }
     return answer;

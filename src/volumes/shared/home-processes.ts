@@ -32,9 +32,11 @@ interface RunningHome {
   path: string;
   child: HomeProcess;
   mounted: string;
-  /** How to answer each machine. */
+  /** The function that sends responses to each machine. */
   clients: Map<string, (frame: Buffer) => void>;
-  /** Set during a clean stop, when it accepts no more requests. Called when all running ones are answered. */
+  /**
+   * Set during a clean stop, when the home server accepts no more requests. Called when all running ones are answered.
+   */
   finished?: () => void;
 }
 
@@ -46,11 +48,13 @@ export class HomeProcesses {
   readonly #mounts: OwnMounts;
   readonly #homes = new Map<string, Promise<RunningHome>>();
   readonly #running = new Set<string>();
-  /** Homes that are stopping. They can be restarted afterwards. */
+  /** The home servers that are stopping. They can be restarted afterwards. */
   readonly #ending = new Map<string, Promise<void>>();
-  /** Volumes that are remounted here, and the machines that wait for that. */
+  /** The volumes that are being remounted here, with the machines that wait for that. */
   readonly #renewed = new Map<string, RunningHome['clients']>();
-  /** Volumes whose file system stayed mounted while this process took over from another one. */
+  /**
+   * The volumes whose file system stayed mounted while this process took over from another, with their mount tokens.
+   */
   readonly #mountedBefore = new Map<string, string>();
 
   constructor(folder: string, host: SharesHost, machine: SharesMachine, mounts: OwnMounts) {
@@ -89,7 +93,7 @@ export class HomeProcesses {
     for (const [id, home] of this.#homes) {
       const running = await home.catch(() => undefined);
       if (running === undefined) continue;
-      // Other machines say hello to the successor, and ask again for what was not answered.
+      // Other machines send a hello to the successor, and repeat their unanswered requests.
       await finish(this.#clock, running);
       running.clients.clear();
       this.#mountedBefore.set(id, running.mounted);
@@ -117,7 +121,7 @@ export class HomeProcesses {
     const home = this.#ending.has(id) ? undefined : this.#homes.get(id);
     if (home === undefined) {
       answer(frame(FRAME.ELSEWHERE));
-      // It was killed, and is still the home.
+      // If the home server was killed but the record still names this node, restart it.
       if (bytes[0] === FRAME.HELLO)
         void this.#host
           .newest(id)
@@ -127,11 +131,11 @@ export class HomeProcesses {
     }
     void home.then(
       ({ clients, child, finished }) => {
-        // Machines ask the next home for it.
+        // The home server is stopping, so machines will repeat the request with the next one.
         if (finished !== undefined) return;
         if (bytes[0] === FRAME.HELLO) clients.set(from, answer);
         if (bytes[0] === FRAME.BEAT || !clients.has(from)) {
-          // Without a hello on this link, it would wait for responses that are never delivered.
+          // Without a hello on this link, the machine would wait for responses that are never delivered.
           answer(clients.has(from) ? bytes : frame(FRAME.ELSEWHERE));
           return;
         }
@@ -169,13 +173,14 @@ export class HomeProcesses {
 
   async #openHome(id: string, { writer }: VolumeRecord): Promise<RunningHome> {
     const path = this.#pathOf(id);
-    // The home updates access times.
+    // The atime options apply to the home server's mount, because it updates the access times.
     const flags = this.#mounts.flagsOf(id).filter((flag) => flag.endsWith('atime'));
     if (!this.#host.isWriter(id)) this.#mountedBefore.delete(id);
     await this.#host.stage({ id, path, type: 'ext4', flags });
     const mounted = this.#mountedBefore.get(id) ?? this.#machine.random.uuid();
     this.#mountedBefore.delete(id);
-    // There was an earlier home, so machines may hold locks. One that stopped cleanly is no longer the writer.
+    // If there was an earlier home server, machines may hold locks. One that stopped cleanly is no longer recorded as
+    // the writer.
     const hadHome = writer !== undefined || this.#mounts.hadHome(id);
     const { node } = this.#host;
     const child = this.#machine.startHome({
@@ -194,7 +199,7 @@ export class HomeProcesses {
       this.#running.delete(id);
       fail(reason);
       if (this.#mounts.isStopped() || this.#ending.has(id)) return;
-      // The file system is still mounted, with all that was written.
+      // The file system is still mounted, with everything that was written.
       this.#mountedBefore.set(id, mounted);
       this.#homes.delete(id);
       if (!this.#host.isWriter(id)) this.diskEnded(id);
@@ -215,19 +220,19 @@ export class HomeProcesses {
       late.cancel();
     }
     this.#running.add(id);
-    // It took long to start, and others have another home by now.
+    // If the start took long, another node may have become the home meanwhile.
     if (!this.#host.isWriter(id)) this.diskEnded(id);
     return running;
   }
 
-  /** Nobody uses the volume here or elsewhere. */
+  /** Stops an idle home server, unless the volume is used on this node. */
   async #leave(id: string): Promise<void> {
     if (!this.#mounts.isUsed(id)) await this.#endHome(id);
   }
 
   /** The copies refuse this node, since another one is the home. */
   diskEnded(id: string): void {
-    // What was not synced is gone, so a later mount must not pass for the same one.
+    // Unsynced data is lost, so a later mount must get a different mount token.
     const wasKept = this.#mountedBefore.delete(id);
     if (this.#mounts.isStopped()) return;
     if (this.#running.has(id)) void this.#endHome(id, { isCutOff: true });
@@ -238,10 +243,13 @@ export class HomeProcesses {
     return `${this.#folder}/homes/${id}`;
   }
 
-  /** Stops the home cleanly and restarts it here, so that nothing is lost. Programs that use the files wait meanwhile. */
+  /**
+   * Stops the home server cleanly and restarts it here, so that nothing is lost. Programs that use the files wait
+   * meanwhile.
+   */
   async mountAnew(id: string): Promise<void> {
     const running = await this.#homes.get(id)?.catch(() => undefined);
-    // Programs continue meanwhile, and then wait only for what they have written since.
+    // Sync first while programs keep running, so that they later wait only for what they have written since.
     if (running !== undefined) await this.#machine.syncFiles(running.path);
     const waiting = new Map(running?.clients);
     this.#renewed.set(id, waiting);
@@ -264,7 +272,7 @@ export class HomeProcesses {
       if (!isAnew) for (const answer of running.clients.values()) answer(frame(FRAME.ELSEWHERE));
       await endOf(this.#clock, running);
       if (isAnew) {
-        // An unmount writes nothing while a container still has the file system (device.ts).
+        // Sync explicitly, because an unmount writes nothing while a container still has the file system (device.ts).
         await this.#machine.syncFiles(running.path);
         this.#mountedBefore.set(id, running.mounted);
         await this.#machine.unmountUnused(running.path);
@@ -272,7 +280,7 @@ export class HomeProcesses {
     });
   }
 
-  /** No home starts here until `end` is done. */
+  /** Runs a shutdown step. No home server for the volume starts here until `end` is done. */
   async #end(id: string, end: () => Promise<void>): Promise<void> {
     if (this.#ending.has(id)) return;
     const ending = end().catch((error: unknown) => {
@@ -285,7 +293,10 @@ export class HomeProcesses {
     this.#ending.delete(id);
   }
 
-  /** An unmount fails if this node is replaced while it syncs. Without a home, nothing else would ever ask for it again. */
+  /**
+   * Retries an unmount, which fails if this node is replaced while it syncs. Without a home server, nothing else would
+   * ever retry it.
+   */
   #unstageAgain(id: string): void {
     if (this.#mounts.isStopped() || this.#homes.has(id)) return;
     this.#mountedBefore.delete(id);
@@ -293,7 +304,10 @@ export class HomeProcesses {
   }
 }
 
-/** A request that was executed but not answered would be retried, which would duplicate an append. */
+/**
+ * Lets a home server finish its running requests. A request that was executed but not answered would be retried, which
+ * would duplicate an append.
+ */
 async function finish(clock: Clock, running: RunningHome): Promise<void> {
   const { child } = running;
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -306,6 +320,6 @@ async function finish(clock: Clock, running: RunningHome): Promise<void> {
 async function endOf(clock: Clock, { child }: RunningHome): Promise<void> {
   if (child.hasExited) return;
   child.kill();
-  // It may wait in the kernel for the bytes of the volume.
+  // The killed process may be blocked in the kernel, waiting for the volume's data.
   await within(clock, START_MS, child.exited);
 }

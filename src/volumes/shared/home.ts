@@ -1,13 +1,18 @@
 /**
- * The home of a shared volume: it answers the machines' file requests, and keeps their open files and locks (session.ts, home-locks.ts) until they are
- * gone. Pure except for the `Files` that it is given.
+ * The home server of a shared volume: the file server on the node that has the only ext4 mount. It handles the
+ * machines' file requests, and keeps their open files and locks (session.ts, home-locks.ts) until their sessions end.
+ * Pure, except for the `Files` that it is given.
  *
- * A machine whose link broke reconnects with its session and repeats unanswered requests; none is executed twice. After a
- * change of home, machines reclaim their state. Until all have had time for that, no lock that may be theirs is granted. Data
- * that their programs wrote and closed may not have arrived yet, so no file is opened until the machines that the others know
- * of are back.
+ * A machine whose link broke reconnects with its session and repeats its unanswered requests. None is executed twice,
+ * or a retry would append twice.
  *
- * Machines cache responses (leases.ts). A request that changes something waits until the others have given up their leases.
+ * After the home server has changed, machines reclaim their state. Until all have had time for that, no lock that may
+ * be theirs is granted. Data that their programs wrote and closed may not have arrived yet, so no file is opened until
+ * all machines that the others know of have reconnected. Otherwise the new server could give away a held lock, or hide
+ * a closed file's data.
+ *
+ * Machines cache responses (leases.ts). A request that changes something waits until the other machines have given up
+ * their leases.
  */
 import { assert, AssertionFailure } from '#src/base/fault.ts';
 import { HomeLocks } from './home-locks.ts';
@@ -39,15 +44,24 @@ import { Session, type RetainedFiles } from './session.ts';
 
 /** A machine without a link loses its locks after this time. */
 export const SESSION_MS = 30_000;
-/** After a change of home, machines have this long to reclaim their locks. They notice the change within a few seconds. */
+/**
+ * After the home server has changed, machines have this long to reclaim their locks. They notice the change within a
+ * few seconds.
+ */
 export const GRACE_MS = 10_000;
-/** Delays disk errors: one may mean that another node is the home now, so machines should learn that first and retry there. */
+/**
+ * How long disk errors are held back. An error may mean that another node is now the home server, so machines should
+ * learn that first and retry there.
+ */
 const ERROR_DELAY_MS = 3000;
 
 export interface HomeFiles extends RetainedFiles {
-  /** `isDisputed`: other machines have just read the file that it writes, so its time must change. */
+  /**
+   * Executes a request. `isDisputed` means that other machines have just read the file that it writes, so its
+   * modification time must change.
+   */
   answer(request: Request, isDisputed: boolean): Buffer | Promise<Buffer>;
-  /** The file with this name, which ends with a zero. */
+  /** Looks up a null-terminated name in a folder. */
   child(folder: bigint, name: Buffer): bigint | undefined;
   attributes(node: bigint): Buffer;
   readonly freeBytes: number;
@@ -55,13 +69,13 @@ export interface HomeFiles extends RetainedFiles {
 
 export interface HomeOptions {
   files: HomeFiles;
-  /** Changes when the file system is remounted. */
+  /** A token that changes whenever the file system is remounted. */
   mounted: string;
-  /** There was an earlier home, so machines may hold locks. */
+  /** True if there was an earlier home server, so that machines may hold locks. */
   hasGrace: boolean;
-  /** This machine. */
+  /** The name of the machine that the home server runs on. */
   node?: string;
-  /** Its programs have the volume, too. */
+  /** True if programs on this machine also use the volume. */
   isUsedHere?: boolean;
   limits?: Limits;
   send(client: string, frame: Buffer): void;
@@ -70,7 +84,10 @@ export interface HomeOptions {
 
 const EMPTY = Buffer.alloc(0);
 
-/** A broken invariant ends the process: machines continue with the next one. */
+/**
+ * Returns the errno of an error. A broken invariant is rethrown and ends the process, and machines continue with the
+ * next home server.
+ */
 function errnoOf(error: unknown): number {
   if (error instanceof AssertionFailure) throw error;
   return (error as { errno?: number }).errno ?? ERRNO.EIO;
@@ -81,16 +98,16 @@ export class Home {
   readonly #sessions = new Map<string, Session>();
   readonly #locks: HomeLocks;
   readonly #leases: Leases;
-  /** Until then, only reclaimed locks are granted. */
+  /** The end of the grace period. Until then, only reclaimed locks are granted. */
   readonly #graceUntilMs: number;
-  /** Machines that had the volume before, and may still have writes for it. */
+  /** The machines that used the volume before, and may still have writes to resend. */
   readonly #awaited = new Set<string>();
   /** Machines whose earlier writes have all arrived. */
   readonly #returned = new Set<string>();
   #held: (() => void)[] = [];
-  /** Errors of the disk, from the first one on. */
+  /** The responses with disk errors that are being held back, oldest first. */
   #failed: { sinceMs: number; answer: () => void }[] = [];
-  /** Requests that the file system works on. */
+  /** The number of requests that the file system is working on. */
   #working = 0;
   #finished: (() => void) | undefined;
   #nowMs = 0;
@@ -109,7 +126,7 @@ export class Home {
   /** The responses to one machine, batched while a batch of its frames is read. */
   #answers: { client: string; frames: Buffer[] } | undefined;
 
-  /** Machines that have the volume, also those that are silent for a short time. */
+  /** The number of machines with a session, including those that are briefly unresponsive. */
   get clients(): number {
     return this.#sessions.size;
   }
@@ -142,7 +159,7 @@ export class Home {
         return;
       case FRAME.REQUEST: {
         const session = this.#sessions.get(client);
-        // It has to say hello first, on each link.
+        // A machine must send a hello first on each link.
         if (session !== undefined) this.#request(session, requestIn(content));
         return;
       }
@@ -162,13 +179,13 @@ export class Home {
     }
   }
 
-  /** Starts no more requests. `done` is called when all running ones are answered. */
+  /** Stops starting requests. `done` is called when all running ones are answered. */
   finish(done: () => void): void {
     this.#finished = done;
     if (this.#working === 0) done();
   }
 
-  /** The link to this machine is closed. */
+  /** Called when the link to a machine has closed. */
   closed(client: string, nowMs: number): void {
     const session = this.#sessions.get(client);
     if (session !== undefined) session.silentSinceMs ??= nowMs;
@@ -199,7 +216,7 @@ export class Home {
           if (!this.#returned.has(other)) this.#awaited.add(other);
     }
     const pending = new Set(hello.pending?.map(BigInt));
-    // The machine has given the others up.
+    // Cancel the requests that the machine no longer lists as pending.
     for (const unique of session.running.difference(pending)) {
       session.running.delete(unique);
       this.#locks.cancel(session, unique);
@@ -210,7 +227,7 @@ export class Home {
     const welcome: Welcome = { mounted: this.#options.mounted, lost: [...session.lost].map(String) };
     this.#send(client, frame(FRAME.WELCOME, welcome));
     if (session.remembers) this.#leases.begin(client, nowMs);
-    // The last list may have been lost with the link.
+    // Resend the list of other machines, because the last one may have been lost with the link.
     this.#notifyOthers();
   }
 
@@ -226,18 +243,18 @@ export class Home {
       );
   }
 
-  /** All machines are back, or their grace period is over. */
+  /** Starts the held requests, once all machines have reconnected or their grace period is over. */
   #endGrace(): void {
     if (this.#awaited.size === 0) for (const ask of this.#held.splice(0)) ask();
   }
 
   /**
-   * Lets the machine use its cache, and acknowledge this many bytes of writes locally. The volume has space for twice the sum
-   * over all machines.
+   * Renews a machine's leases, which lets it use its cache and acknowledge a budget of written bytes locally. The
+   * volume has free space for twice the sum of all machines' budgets.
    */
   #renewLeases(client: string, content: Buffer, nowMs: number): void {
     if (this.#sessions.get(client)?.remembers !== true) return;
-    // Its earlier writes arrived before this.
+    // The machine's earlier writes have arrived before this renewal.
     this.#returned.add(client);
     if (this.#awaited.delete(client)) this.#endGrace();
     this.#leases.asked(client, nowMs);
@@ -257,7 +274,7 @@ export class Home {
     this.#notifyOthers();
   }
 
-  /** `isKnown`: the response may be cached until it is recalled. */
+  /** Sends a response. `isKnown` means that it may be cached until it is recalled. */
   #answer(session: Session, { operation, unique }: Request, errno: number, body?: Buffer, isKnown = false): void {
     assert(
       this.#sessions.get(session.client) === session,
@@ -298,7 +315,10 @@ export class Home {
     }
   }
 
-  /** Returns what starts a waiting request again. It starts from the beginning, since names and leases change meanwhile. */
+  /**
+   * Postpones a request, and returns the function that restarts it. It restarts from the beginning, because names and
+   * leases may change meanwhile.
+   */
   #postpone(session: Session, request: Request): () => void {
     const writes = isEarly(request) ? 1 : 0;
     session.running.add(request.unique);
@@ -309,7 +329,14 @@ export class Home {
     };
   }
 
-  /** Executes a request for the file system, as soon as nothing is in its way. */
+  /**
+   * Executes a file system request as soon as nothing blocks it.
+   *
+   * No file may change while another machine has a lease on it, or that machine would answer from an outdated cache. A
+   * request that had to wait comes through here again and repeats all checks. A write that its machine has already
+   * acknowledged locally is rejected with ESTALE if another machine has written the file since. Otherwise a machine
+   * that was cut off would overwrite newer data when it returns.
+   */
   #start(session: Session, request: Request): void {
     if (this.#finished !== undefined) return;
     const { client } = session;
@@ -317,13 +344,14 @@ export class Home {
       if (!isEarly(request) && this.#awaited.size > 0) {
         this.#held.push(this.#postpone(session, { ...request, body: Buffer.from(request.body) }));
       } else if (request.operation === OP.FSYNC && session.failedWrites > 0) {
-        // The machine must hear of the failed write first, or the program takes it for durable.
+        // The machine must learn of the failed write first, or its program would consider the data durable.
         this.#failed.push({ sinceMs: this.#nowMs, answer: this.#postpone(session, request) });
       } else if (isEarly(request) && this.#leases.isOvertaken(client, request.node)) {
         this.#answer(session, request, ERRNO.ESTALE);
       } else {
         const { changed, read } = this.#touched(request);
-        // A sync or a read must not pass a write that its machine has acknowledged, so it waits for the same recall.
+        // A sync or a read must not overtake a write that its machine has already acknowledged, so it waits for the
+        // same recall.
         const recalled = session.waitingWrites > 0 ? [...changed, ...read] : changed;
         if (!this.#waits(session, request, recalled, read)) this.#perform(session, request, changed);
       }
@@ -364,7 +392,7 @@ export class Home {
       void this.#answerLater(session, request, answer);
       return;
     }
-    // Only the answer says which files these are.
+    // The files that the request found are known only from its response.
     const others = isShared ? foundIn(operation, answer) : [];
     if (others.some((other) => this.#leases.isAloneElsewhere(client, other)))
       if (this.#waits(session, request, [], others)) return;
@@ -374,7 +402,7 @@ export class Home {
     else this.#answer(session, request, 0, answer);
   }
 
-  /** A sync, or a write that includes one. */
+  /** Responds to an asynchronous request: a sync, or a write that includes one. */
   async #answerLater(session: Session, request: Request, answer: Promise<Buffer>): Promise<void> {
     session.running.add(request.unique);
     this.#working += 1;
@@ -405,8 +433,8 @@ export class Home {
   }
 
   /**
-   * Answers a machine that caches responses. Its kernel asks for a folder's attributes after each change there, so they are
-   * included.
+   * Responds to a machine that caches responses, and grants leases. Its kernel requests a folder's attributes after
+   * each change there, so they are included.
    */
   #answerAndLease(session: Session, request: Request, answer: Buffer, changed: readonly bigint[]): void {
     const { client } = session;
@@ -441,7 +469,7 @@ export class Home {
       case OP.RMDIR:
       case OP.RENAME:
       case OP.RENAME2:
-        // It may not know which files had these names.
+        // The machine may not know which files had these names, so they are included.
         this.#answer(
           session,
           request,
@@ -458,7 +486,10 @@ export class Home {
     }
   }
 
-  /** The files that others may have cached and that the request changes, and those whose latest state it reads. */
+  /**
+   * Returns the files that the request changes and that others may have cached, and the files whose latest state it
+   * reads.
+   */
   #touched({ operation, node, body }: Request): { changed: bigint[]; read: bigint[] } {
     const child = (folder: bigint, from: number): bigint[] => {
       const name = body.subarray(from, body.indexOf(0, from) + 1);

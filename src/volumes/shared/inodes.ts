@@ -10,7 +10,7 @@ import type { Limits } from './limits.ts';
 import { ROOT } from './protocol.ts';
 
 const O_PATH = 0o10000000;
-/** O_RDONLY with O_NONBLOCK: a FIFO of this name does not wait for its writer. */
+/** O_RDONLY with O_NONBLOCK, so that opening a FIFO does not wait for its writer. */
 const READ = 0o4000;
 const O_RDWR = 2;
 const EXT4_ROOT = 2n;
@@ -28,7 +28,7 @@ export class Inodes {
   readonly #root: number;
   readonly #rootNode: bigint;
   readonly #open = new Map<bigint, OpenNode>();
-  /** In order of last use. */
+  /** The descriptors of open folders, in order of last use. */
   readonly #folders = new Map<bigint, number>();
   readonly #handle = Buffer.alloc(8 + 128);
   readonly #mount = Buffer.alloc(8);
@@ -42,7 +42,7 @@ export class Inodes {
       throw new Error('the folder of the home is not the root of an ext4 file system');
   }
 
-  /** Keeps the file, even if unlinked, until it is released as many times. */
+  /** Keeps a file open, even if it is unlinked, until it has been released as many times. */
   retain(node: bigint, count = 1): void {
     const known = this.#open.get(node);
     if (known !== undefined) {
@@ -122,7 +122,7 @@ export class Inodes {
   async sync(node: bigint, isDataOnly: boolean): Promise<void> {
     const known = this.#open.get(node)?.descriptor;
     const descriptor = known ?? this.#openNode(node, READ);
-    // It must not be closed meanwhile.
+    // Retain the file, so that it is not closed during the sync.
     if (known !== undefined) this.retain(node);
     try {
       await this.#libc.sync(descriptor, isDataOnly);

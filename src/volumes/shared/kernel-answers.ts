@@ -1,8 +1,11 @@
-/** Converts the home's responses into those for this machine's kernel. Pure. */
+/** Converts the home server's responses into responses for this machine's kernel. Pure. */
 import { entriesIn, OP, OUT_HEAD, type Request } from './protocol.ts';
 
 export const MAKES_NAMES: ReadonlySet<number> = new Set([OP.SYMLINK, OP.MKNOD, OP.MKDIR, OP.LINK, OP.CREATE]);
-/** The number of the request that opened a file is its handle: no other open file of this mount has it. `at`: of fuse_open_out. */
+/**
+ * Sets the file handle to the number of the request that opened the file, which is unique within this mount. `at` is
+ * the offset of fuse_open_out.
+ */
 export const giveHandle = (answer: Buffer, at: number): void =>
   void answer.writeBigUInt64LE(answer.readBigUInt64LE(8), at);
 
@@ -13,9 +16,9 @@ export function shortened(answer: Buffer, length: number): Buffer {
   return answer.subarray(0, length);
 }
 
-/** No recall will come when this changes, so the kernel must not cache it. */
+/** Marks a response as uncacheable for the kernel, because no recall will arrive when it changes. */
 export function askAgain(operation: number, answer: Buffer): void {
-  // The validity of a name and of its attributes.
+  // Zero the validity periods of the name and of its attributes.
   const forget = (entry: number): void => void answer.fill(0, entry + 16, entry + 32);
   if (operation === OP.LOOKUP || MAKES_NAMES.has(operation)) forget(OUT_HEAD);
   else if (operation === OP.GETATTR || operation === OP.SETATTR) answer.fill(0, OUT_HEAD, OUT_HEAD + 8);

@@ -9,11 +9,12 @@ import { answerTo, IN_HEAD, OP, OUT_HEAD, requestIn, type Request } from './prot
 const WRITE_BYTES_MAX = 1024 * 1024;
 const PAGE_BYTES = 4096;
 export const REQUEST_BYTES_MAX = WRITE_BYTES_MAX + PAGE_BYTES;
-/** Requests that the kernel sends without waiting for answers. */
+/** The maximum number of requests that the kernel sends without waiting for responses. */
 const BACKGROUND_MAX = 64;
 /**
- * The FUSE_* flags of INIT. READDIRPLUS_AUTO is off: with it only the first names of a listing come with attributes, and
- * since most programs ask for those after the whole listing, each file of a large folder would cost a request.
+ * The FUSE_* flags of INIT. READDIRPLUS_AUTO is off, because with it only the first names of a listing come with
+ * attributes. Most programs request the attributes after the whole listing, so each file of a large folder would cost a
+ * request.
  */
 const INIT_FLAGS =
   (1 << 0) | // ASYNC_READ
@@ -29,13 +30,16 @@ const INIT_FLAGS =
   (1 << 24) | // NO_OPENDIR_SUPPORT
   (1 << 28); // HANDLE_KILLPRIV_V2
 const NOTIFY_INVAL_INODE = 2;
-/** Needs Linux 6.16. An older kernel caches names for a second. */
+/**
+ * The notification that invalidates all cached names. It needs Linux 6.16, and an older kernel caches names for a
+ * second.
+ */
 const NOTIFY_INC_EPOCH = 8;
 
 export interface KernelOptions {
-  /** `bytes` is the entire request, and is overwritten by the next one. */
+  /** Handles a request. `bytes` is the entire request, and is overwritten by the next one. */
   take(request: Request, bytes: Buffer): void;
-  /** The folder was unmounted. */
+  /** Called when the folder was unmounted. */
   ended(): void;
 }
 
@@ -62,12 +66,12 @@ export class Kernel {
     const request = requestIn(bytes);
     if (request.operation === OP.INIT) this.answer(request.unique, 0, initAnswer(request));
     else if (request.operation === OP.DESTROY) this.answer(request.unique, 0);
-    // Numbers of files are those of inodes, so there is nothing to forget.
+    // FORGET is ignored, because file numbers are inode numbers and no state is kept for them.
     else if (request.operation !== OP.FORGET && request.operation !== OP.BATCH_FORGET)
       this.#options.take(request, bytes);
   }
 
-  /** While it is true, requests wait in the kernel. */
+  /** Pauses or resumes reading. While paused, requests wait in the kernel. */
   set isPaused(isPaused: boolean) {
     this.#connection.setPaused(isPaused);
   }
@@ -84,7 +88,7 @@ export class Kernel {
     this.#connection.write(answer);
   }
 
-  /** Invalidates the file's attributes: the kernel asks again, and drops data that has changed. */
+  /** Invalidates a file's attributes, so that the kernel requests them again and drops data that has changed. */
   forget(node: bigint): void {
     const notice = Buffer.alloc(OUT_HEAD + 24);
     notice.writeUInt32LE(notice.length, 0);
@@ -94,7 +98,7 @@ export class Kernel {
     this.write(notice);
   }
 
-  /** The kernel asks for each name again. */
+  /** Invalidates all cached names, so that the kernel looks each up again. */
   forgetNames(): void {
     if (!this.#hasEpochs) return;
     const notice = Buffer.alloc(OUT_HEAD);

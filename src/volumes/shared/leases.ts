@@ -1,12 +1,15 @@
 /**
- * Leases on the home's responses that machines have cached. Before a file changes, the home recalls the other machines'
- * leases, and the change waits for their confirmation. So a program sees what others have written, and each machine answers
- * for an unchanged folder itself (cache.ts).
+ * Leases on the home server's responses that machines have cached. Pure: `recall` sends to a machine.
  *
- * A machine that has a file open for writing, and is the only one that knows it, is *alone* with it (a write delegation): it
- * acknowledges writes before the home does. Any other request for the file waits until these writes have arrived, since the
- * machine confirms the recall after them. If it was silent for too long, they may arrive after others' writes, and are then
- * refused. Pure: `recall` sends to a machine.
+ * No file changes while another machine has a lease on it. The home server first recalls those leases, and the change
+ * waits for their confirmation. A program therefore sees what others have written, and each machine can answer for an
+ * unchanged folder by itself (cache.ts).
+ *
+ * A machine that has a file open for writing, and holds the only lease on it, is *alone* with it. This is a write
+ * delegation: the machine acknowledges writes before the home server has them. Any other request for the file waits
+ * until these writes have arrived, which is ensured because the machine confirms the recall only after sending them.
+ * Otherwise a reader would miss an acknowledged write. If the machine was unresponsive for too long, its writes may
+ * arrive after those of others, and are then rejected.
  */
 import { assert } from '#src/base/fault.ts';
 import { dropOldest } from './cache.ts';
@@ -14,14 +17,17 @@ import { LIMITS } from './limits.ts';
 import { TRUST_MS } from './protocol.ts';
 
 const RECALLED_AT_ONCE = 1000;
-/** Files of which the last writer is known. */
+/** The maximum number of files whose last writer is remembered. */
 const WRITERS_MAX = 100_000;
-/** Includes a margin, since the machines' clocks run at slightly different rates. */
+/**
+ * The time after which a machine's leases expire. It includes a margin, because the machines' clocks run at slightly
+ * different rates.
+ */
 const SILENT_MS = TRUST_MS + 1000;
 
 interface Waiting {
   nodes: readonly bigint[];
-  /** Machines that have not confirmed, with the files that they know. */
+  /** The machines that have not confirmed the recall yet, each with the files that it has leases on. */
   left: Map<string, Set<bigint>>;
   go: () => void;
 }
@@ -30,9 +36,9 @@ export class Leases {
   /** The machines with a lease on each file. Files with a single machine share its list. */
   readonly #holders = new Map<bigint, readonly string[]>();
   readonly #alone = new Map<bigint, string>();
-  /** In order of last write. */
+  /** The last machine that wrote each file, in order of last write. */
   readonly #writers = new Map<bigint, string>();
-  /** Files that a request waits for; no leases are granted on them. */
+  /** The files that a request is waiting for. No leases are granted on them. */
   readonly #wanted = new Map<bigint, number>();
   /**
    * Files that changed recently while others had leases. Only the machine that changed them gets a lease, or none ('') if
@@ -43,8 +49,8 @@ export class Leases {
   /** When each machine last renewed its leases. */
   readonly #renewedMs = new Map<string, number>();
   /**
-   * The recalls that each machine has not confirmed. There is at most one for a file: the confirmation of a second one could
-   * arrive after a new lease was granted, and would end that without the machine knowing.
+   * The recalls that each machine has not confirmed yet. There is at most one per file. The confirmation of a second
+   * one could arrive after a new lease was granted, and would end that lease without the machine knowing.
    */
   readonly #unconfirmed = new Map<string, Set<bigint>>();
   /** The files that were recalled since the last tick, and those of the tick before. */
@@ -60,7 +66,7 @@ export class Leases {
     this.#recall = recall;
   }
 
-  /** This machine answers recalls, and starts with an empty cache. */
+  /** Registers a machine that responds to recalls and starts with an empty cache. */
   begin(client: string, nowMs: number): void {
     this.forget(client);
     this.#single.set(client, [client]);
@@ -73,7 +79,7 @@ export class Leases {
     this.#renewedMs.set(client, nowMs);
   }
 
-  /** False if no lease is granted, so the response about these files must not be cached. */
+  /** Grants leases on these files. Returns false if it cannot, in which case the response must not be cached. */
   grant(client: string, nodes: readonly bigint[]): boolean {
     const single = this.#single.get(client);
     if (single === undefined || nodes.some((node) => this.#wanted.has(node))) return false;
@@ -92,12 +98,16 @@ export class Leases {
     return true;
   }
 
-  /** Whether this machine, which has the file open, is alone with it from now on. `grant` comes first. */
+  /**
+   * Tries to delegate writes to a machine that has the file open, and returns whether it did. `grant` must be called
+   * first.
+   */
   leaveAlone(client: string, node: bigint): boolean {
     if (this.#wanted.has(node) || this.#holders.get(node) !== this.#single.get(client)) return false;
     assert(!this.isAloneElsewhere(client, node), '% is not the only machine that is alone with a file', client);
     this.#alone.set(node, client);
-    // Its writes count from now on, also against those that a silent machine still has.
+    // The machine counts as the last writer from now on, so that writes still held by an unresponsive machine are
+    // rejected.
     this.wrote(client, node);
     return true;
   }
@@ -114,12 +124,12 @@ export class Leases {
     return (this.#writers.get(node) ?? client) !== client;
   }
 
-  /** It has closed the file, and all its writes have arrived. */
+  /** Ends a write delegation, because the machine has closed the file and all its writes have arrived. */
   closed(client: string, node: bigint): void {
     if (this.#alone.get(node) === client) this.#alone.delete(node);
   }
 
-  /** Several machines have used the file within the last moments. */
+  /** Whether several machines have used the file very recently. */
   isDisputed(node: bigint): boolean {
     return this.#recalled.has(node) || this.#recalledBefore.has(node);
   }
@@ -130,8 +140,8 @@ export class Leases {
   }
 
   /**
-   * Calls `go` once no other machine has a lease on `changed`, or is alone with `read`. Returns false, without calling `go`,
-   * if that is already so.
+   * Recalls leases, and calls `go` once no other machine has a lease on `changed` or a write delegation on `read`.
+   * Returns false, without calling `go`, if that is already the case.
    */
   waits(client: string, changed: readonly bigint[], read: readonly bigint[], go: () => void): boolean {
     const left = new Map<string, Set<bigint>>();
@@ -159,14 +169,14 @@ export class Leases {
     return true;
   }
 
-  /** This machine has given up its leases on these files. */
+  /** Records that a machine has given up its leases on these files. */
   confirmed(client: string, confirmed: readonly bigint[]): void {
     const nodes = confirmed.filter((node) => this.#unconfirmed.get(client)?.delete(node));
     for (const node of nodes) this.#drop(client, node);
     this.#resume(client, nodes);
   }
 
-  /** This machine is gone, or starts over. */
+  /** Drops all leases of a machine that has left or is starting over. */
   forget(client: string): void {
     this.#single.delete(client);
     this.#unconfirmed.delete(client);
@@ -175,7 +185,7 @@ export class Leases {
     this.#resume(client);
   }
 
-  /** Called every second. The leases of a machine that has stopped renewing them expire. */
+  /** Expires the leases of machines that have stopped renewing them. Called every second. */
   tick(nowMs: number): void {
     this.#contended.clear();
     this.#recalledBefore = this.#recalled;
@@ -217,7 +227,7 @@ export class Leases {
     }
   }
 
-  /** Recalls the oldest leases if there are too many. A recall must not pass the response that grants its lease. */
+  /** Recalls the oldest leases if there are too many. A recall must not overtake the response that grants its lease. */
   shrink(): void {
     if (this.#holders.size <= this.#leasesMax) return;
     const oldest = [...this.#holders.keys().take(RECALLED_AT_ONCE)].filter((node) => !this.#wanted.has(node));

@@ -1,6 +1,6 @@
 /**
- * Answers this machine's kernel without the home, from the responses in cache.ts whose leases are not recalled. Also tracks
- * which file contents the kernel still has, so that they need not be sent again.
+ * Answers this machine's kernel without contacting the home server, from the responses in cache.ts whose leases have
+ * not been recalled. It also tracks which file contents the kernel still has, so that they need not be sent again.
  */
 import type { Limits } from './limits.ts';
 import type { OpenState } from './open-state.ts';
@@ -19,13 +19,13 @@ import {
   type Request,
 } from './protocol.ts';
 
-/** FOPEN_* of linux/fuse.h. */
+/** The FOPEN_* flags of linux/fuse.h. */
 const DIRECT_IO = 1;
 const KEEP_CACHE = 2;
 const RENAME_EXCHANGE = 2;
 /** How long the kernel may cache a name or attributes that have a lease. It does not cache others. */
 const VALID_SECONDS = 1n;
-/** Where the name begins in requests that make one, and in LOOKUP. */
+/** The offset of the name in LOOKUP and in requests that create a name. */
 const NAME_AT: Partial<Record<number, number>> = {
   [OP.LOOKUP]: 0,
   [OP.SYMLINK]: 0,
@@ -38,7 +38,7 @@ const NAME_AT: Partial<Record<number, number>> = {
 export interface LocalAnswersOptions {
   held: OpenState;
   limits: Limits;
-  /** Asks the home to prefetch these files of a folder. */
+  /** Requests a prefetch of these files of a folder from the home server. */
   bring(folder: bigint, files: Buffer): void;
 }
 
@@ -52,22 +52,22 @@ export class LocalAnswers {
     this.memory = new Cache(options.limits);
   }
 
-  /** The home has another file system than before. */
+  /** Forgets all file versions, because the home server's file system is not the same as before. */
   forgetVersions(): void {
     this.#versions.clear();
   }
 
-  /** The kernel has data of this file that the home lacks. */
+  /** Forgets a file's version, because the kernel has data for it that the home server lacks. */
   forgetVersion(node: bigint): void {
     this.#versions.delete(node);
   }
 
-  /** The kernel keeps this content of the file. */
+  /** Returns the version of the file's content that the kernel has cached. */
   versionOf(node: bigint): string | undefined {
     return this.#versions.get(node);
   }
 
-  /** The complete response; undefined if only the home can answer. */
+  /** Returns the complete response, or undefined if only the home server can answer. */
   answer({ operation, unique, node, body }: Request): Buffer | undefined {
     const { memory } = this;
     switch (operation) {
@@ -100,7 +100,7 @@ export class LocalAnswers {
         if (data === undefined) return undefined;
         const at = Number(body.readBigUInt64LE(8));
         const end = at + body.readUInt32LE(16);
-        // The kernel has it now.
+        // The kernel has now cached the content, so this copy is dropped.
         if (end >= data.length) memory.dropContent(node);
         return answerTo(unique, 0, data.subarray(at, end));
       }
@@ -139,19 +139,20 @@ export class LocalAnswers {
   // ── what the home says ──────────────────────────────────────────────────────────────────────
 
   /**
-   * The home has opened it. `at` is the offset of fuse_open_out in the response. Attributes follow, which the kernel does not
-   * expect.
+   * Processes the home server's response to an open. `at` is the offset of fuse_open_out in the response. Attributes
+   * follow it, which the kernel does not expect.
    */
   opened(node: bigint, flags: number, answer: Buffer, at: number): void {
     const version = versionIn(answer.subarray(at + 16, at + 16 + ATTRIBUTES));
     const isSame = this.#versions.get(node) === version;
     this.#keeps(node, version);
-    // The home determines the end of the file, so the kernel must not cache appended data at its own idea of the end.
+    // The home server determines the end of the file, so the kernel must not cache appended data at the offset that it
+    // believes to be the end.
     const isAppended = (flags & O.APPEND) !== 0 && (flags & O.ACCMODE) !== 0;
     answer.writeUInt32LE(isAppended ? DIRECT_IO : isSame ? KEEP_CACHE : 0, at + 8);
   }
 
-  /** `answer` stays true until it is recalled. */
+  /** Caches a response, which stays valid until it is recalled. */
   learn({ operation, node, body }: Pick<Request, 'operation' | 'node' | 'body'>, answer: Buffer, errno: number): void {
     const { memory } = this;
     if (errno !== 0) {

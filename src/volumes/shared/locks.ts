@@ -1,21 +1,22 @@
 /**
- * File locks of programs on several machines for one volume, with the semantics of fcntl(2) and flock(2) on one machine.
+ * The file locks that programs on several machines hold on one volume, with the single-machine semantics of fcntl(2)
+ * and flock(2).
  * Pure: waiters are notified through `granted`.
  */
 import { assert } from '#src/base/fault.ts';
 
-/** To the end of the file, however long it becomes. */
+/** The range end that means "to the end of the file", however long it becomes. */
 export const END = Infinity;
 
 export interface Lock {
-  /** The machine. */
+  /** The machine that holds the lock. */
   client: string;
-  /** The open file (flock), or the process (fcntl), as its kernel numbers them. */
+  /** The lock owner: the open file (flock) or the process (fcntl), as numbered by its kernel. */
   owner: string;
   file: bigint;
   kind: 'flock' | 'fcntl';
   isExclusive: boolean;
-  /** First and last byte. */
+  /** The first and the last byte of the locked range. */
   start: number;
   end: number;
   pid: number;
@@ -26,7 +27,7 @@ interface Waiting {
   wish: Lock;
 }
 
-/** All that this owner may have there. */
+/** Returns a range that covers all of an owner's locks on a file. */
 export const wholeFile = (owner: Pick<Lock, 'client' | 'owner' | 'file' | 'kind'>): Lock => ({
   ...owner,
   isExclusive: false,
@@ -40,7 +41,7 @@ const overlap = (a: Lock, b: Lock): boolean => a.start <= b.end && b.start <= a.
 const ownerKeyOf = ({ client, owner }: Lock): string => `${client} ${owner}`;
 
 export class LockTable {
-  /** Those that are held, by file. */
+  /** The held locks, keyed by file. */
   readonly #held = new Map<bigint, Lock[]>();
   readonly #waiting = new Map<bigint, Waiting[]>();
   readonly #granted: (ticket: string) => void;
@@ -53,17 +54,17 @@ export class LockTable {
     return [...this.#held.values()].flat();
   }
 
-  /** Files with locks, and requests that wait. */
+  /** The number of files with locks plus the number of files with waiting requests. */
   get size(): number {
     return this.#held.size + this.#waiting.size;
   }
 
-  /** The owner has locks of this kind there. */
+  /** Whether an owner has locks of this kind on a file. */
   has(file: bigint, owner: string, kind: Lock['kind'] = 'fcntl'): boolean {
     return this.#held.get(file)?.some((lock) => lock.kind === kind && lock.owner === owner) === true;
   }
 
-  /** Its owner has the whole range already, in a lock that is at least as strong. */
+  /** Whether the owner already holds the whole range, in a lock that is at least as strong. */
   covers(wish: Lock): boolean {
     const isEnough = (lock: Lock): boolean =>
       lock.kind === wish.kind &&
@@ -74,7 +75,7 @@ export class LockTable {
     return this.#held.get(wish.file)?.some(isEnough) === true;
   }
 
-  /** The lock that conflicts with this one. */
+  /** Returns a held lock that conflicts with this one. */
   conflict(wish: Lock): Lock | undefined {
     return this.#held
       .get(wish.file)
@@ -87,7 +88,10 @@ export class LockTable {
       );
   }
 
-  /** Returns false if there is a conflict. As with flock(2), the owner has then lost the flock that it wanted to convert. */
+  /**
+   * Acquires a lock, or returns false if there is a conflict. As with flock(2), the owner has then lost the flock that
+   * it tried to convert.
+   */
   take(wish: Lock): boolean {
     if (this.conflict(wish) !== undefined) {
       if (wish.kind === 'flock') this.free(wish);
@@ -99,7 +103,7 @@ export class LockTable {
     return true;
   }
 
-  /** Returns `deadlock` if waiting would create a cycle. */
+  /** Acquires a lock or queues the request. Returns `deadlock` if waiting would create a cycle. */
   wait(ticket: string, wish: Lock): 'taken' | 'waits' | 'deadlock' {
     if (this.take(wish)) return 'taken';
     if (wish.kind === 'fcntl' && this.#waitsFor(wish, ownerKeyOf(wish))) return 'deadlock';
@@ -109,7 +113,7 @@ export class LockTable {
     return 'waits';
   }
 
-  /** False: it does not wait. */
+  /** Cancels a waiting request. Returns false if it was not waiting. */
   cancel(ticket: string): boolean {
     for (const [file, waiting] of this.#waiting) {
       const left = waiting.filter((one) => one.ticket !== ticket);
@@ -127,7 +131,7 @@ export class LockTable {
     this.#wake(range.file);
   }
 
-  /** Drops all locks and waiting requests of a machine that is gone. */
+  /** Drops all locks and waiting requests of a machine whose session has ended. */
   forget(client: string): void {
     for (const [file, waiting] of this.#waiting) {
       const left = waiting.filter(({ wish }) => wish.client !== client);
@@ -138,8 +142,8 @@ export class LockTable {
   }
 
   /**
-   * Replaces the locks of a machine, without letting waiters in between. Returns the files on which one of them conflicts; the
-   * machine has no lock on those.
+   * Replaces the locks of a machine, without letting waiters in between. Returns the files on which one of the locks
+   * conflicts. The machine gets no lock on those files.
    */
   reclaim(client: string, locks: readonly Lock[]): Set<bigint> {
     const files = new Set<bigint>();
@@ -166,7 +170,9 @@ export class LockTable {
     else this.#held.set(file, locks);
   }
 
-  /** Cuts the range out of what its owner has, and puts `lock` there, joined with its neighbours of the same strength. */
+  /**
+   * Removes the range from its owner's locks and inserts `lock` there, merged with adjacent locks of the same strength.
+   */
   #replace(range: Lock, lock?: Lock): void {
     assert(
       lock === undefined || this.conflict(lock) === undefined,
@@ -188,7 +194,7 @@ export class LockTable {
     this.#keep(range.file, kept);
   }
 
-  /** In the order in which they came. */
+  /** Grants waiting requests for a file, in order of arrival. */
   #wake(file: bigint): void {
     let hasShared = false;
     for (const { ticket, wish } of this.#waiting.get(file) ?? []) {

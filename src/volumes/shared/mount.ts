@@ -1,12 +1,13 @@
 /**
- * A shared volume as a file system of this machine: forwards the kernel's requests (kernel.ts) to the volume's home, and
- * returns the responses. Keeps what is needed to continue with the next home: unanswered requests, open files and locks
- * (open-state.ts), and which files have unsynced changes (unsynced.ts). shares.ts finds the home and connects to it.
+ * A shared volume as a file system on this machine. It forwards the kernel's requests (kernel.ts) to the volume's home
+ * server, and returns the responses. It keeps what is needed to continue with the next home server: unanswered
+ * requests, open files and locks (open-state.ts), and the files with unsynced changes (unsynced.ts). shares.ts finds
+ * the home server and connects to it.
  *
- * The kernel caches names, attributes and data for a second. Opening a file or taking a lock always reaches this process, so
- * that a program sees everything written before the file was closed elsewhere. Many requests are answered locally:
- * local-answers.ts has the responses that the home has not recalled, and a machine that is alone with a file need not wait
- * for its writes (leases.ts).
+ * The kernel caches names, attributes and data for a second. Opening a file or taking a lock always reaches this
+ * process, so that a program sees everything that was written before the file was closed elsewhere. Many requests are
+ * answered locally. local-answers.ts holds the responses that have not been recalled, and a machine with a write
+ * delegation need not wait for its writes (leases.ts).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -49,27 +50,30 @@ import { CHANGES_SESSION, changesOf, removesName, writtenBy } from './operations
 import { MAKES_NAMES, giveHandle, shortened, askAgain, writtenAll } from './kernel-answers.ts';
 
 const LOCK_WAITS_MAX = 10_000;
-/** After this long without a home, all pending and new requests fail until there is one. */
+/** After this long without a home server, all pending and new requests fail until there is one. */
 const HOME_MS = 60_000;
-/** The timeout for a home that is connected but does not answer. */
+/** The timeout for a home server that is connected but does not respond. */
 const ANSWER_MS = 180_000;
-/** How long the kernel keeps attributes, with a margin. */
+/** How long the kernel caches attributes, plus a margin. */
 const KERNEL_CACHE_MS = 1100;
 const CAPABILITIES = 'security.capability\0';
-/** This process numbers its own requests from here; the kernel's are even, and its interrupts odd. */
+/**
+ * The first number for this process's own requests. The kernel's requests have even numbers, and its interrupts odd
+ * ones.
+ */
 const OWN_FROM = 2n ** 62n;
 
-/** The operations that the home handles. The kernel stops sending the others after ENOSYS. */
+/** The operations that the home server handles. The kernel stops sending the others after ENOSYS. */
 const FORWARDED: ReadonlySet<number> = new Set(Object.values(OP));
 
 export interface MountState {
   session: string;
-  /** Requests without an answer, as the kernel wrote them. */
+  /** The unanswered requests, as the kernel wrote them. */
   pending: string[];
   hello: Hello;
   mounted?: string | undefined;
   unsynced: string[];
-  /** Files with lost changes that no program has heard of yet, and the errors. */
+  /** The files with lost changes that have not been reported to any program yet, each with its errno. */
   lost?: [string, number][];
 }
 
@@ -78,9 +82,9 @@ export interface MountOptions {
   clock: Clock;
   random: Random;
   limits?: Limits;
-  /** It was unmounted. */
+  /** Called when the volume was unmounted. */
   ended: () => void;
-  /** What the previous process has passed on. */
+  /** The state handed over by the previous process. */
   before?: MountState | undefined;
 }
 
@@ -94,27 +98,39 @@ export class SharedMount {
   readonly #held: OpenState;
   readonly #unsynced: Unsynced;
   readonly #known: LocalAnswers;
-  /** The cache may be used until then; 0 if the home sends no recalls. */
+  /** The time until which the cache may be used, or 0 if the home server sends no recalls. */
   #trustedUntilMs = 0;
-  /** Until then, the kernel may have attributes whose leases are gone. */
+  /** The time until which the kernel may still cache attributes whose leases have ended. */
   #unleasedUntilMs: number;
-  /** Files that the home has delegated to this machine; writes to them are acknowledged locally. */
+  /** The files that the home server has delegated to this machine. Writes to them are acknowledged locally. */
   readonly #alone = new Set<bigint>();
-  /** The bytes that may be written locally; the volume has space for them whatever others write. */
+  /**
+   * The number of bytes that may still be acknowledged locally. The volume has space for them regardless of what others
+   * write.
+   */
   #writableBytes = 0;
-  /** Machines that a next home waits for. */
+  /** The other machines that use the volume, which the next home server must wait for. */
   #others: readonly string[] = [];
-  /** Files that were made here lately, and have no capabilities as long as their leases last. */
+  /** The files that were recently created here, and that have no capabilities as long as their leases last. */
   readonly #made = new Set<bigint>();
-  /** The home may still have cached responses to a previous process's requests. */
+  /**
+   * The number of this process's latest own request. It starts at a random value, because the home server may still
+   * have cached responses to a previous process's requests.
+   */
   #nextOwn: bigint;
-  /** Sends to the home; undefined while there is no link. */
+  /** Sends a frame to the home server. Undefined while there is no link. */
   #send: ((frame: Buffer) => void) | undefined;
   readonly #frames: FrameBatcher;
   #isWelcome = false;
-  /** A request was given up since the last hello, so the home may record an open file or a lock that no program has. */
+  /**
+   * True if a request was abandoned since the last hello, so that the home server may have recorded an open file or a
+   * lock that no program has.
+   */
   #needsHello = false;
-  /** False: a home of an earlier release, which syncs only single files, or one that failed to sync all. */
+  /**
+   * Whether the home server can sync all files at once. False for an earlier release, which syncs only single files,
+   * and after such a sync has failed.
+   */
   #syncsAll = true;
   #mounted: string | undefined;
   #disconnectedSinceMs: number | undefined;
@@ -175,11 +191,12 @@ export class SharedMount {
     this.#pace();
   }
 
-  /** A successor continues with this, and with the descriptor. */
+  /** The state from which a successor process continues, together with the descriptor. */
   get state(): MountState {
     return {
       session: this.#session,
-      // A successor makes its own requests. A response to this process says nothing about later changes.
+      // This process's own requests are left out. A successor makes its own, because a response to this process would
+      // say nothing about later changes.
       pending: [...this.#pending.all].flatMap(([unique, { bytes }]) =>
         unique < OWN_FROM ? bytes.toString('base64') : [],
       ),
@@ -191,7 +208,7 @@ export class SharedMount {
   }
 
   close(): void {
-    // Nobody is left to ask for it later.
+    // Sync now, because after the unmount nobody is left to request it.
     if (this.#isWelcome && this.#unsynced.all.length > 0) this.#syncAll();
     this.#sendFrame(frame(FRAME.BYE));
     this.#kernel.close();
@@ -199,7 +216,7 @@ export class SharedMount {
 
   // ── the home ────────────────────────────────────────────────────────────────────────────────
 
-  /** Called when a link to the home opens, or is replaced. */
+  /** Called when a link to the home server opens, or is replaced. */
   connect(send: (frame: Buffer) => void): void {
     this.#leaveHome();
     this.#needsHello = false;
@@ -227,7 +244,8 @@ export class SharedMount {
     const content = bytes.subarray(1);
     switch (bytes[0]) {
       case FRAME.WELCOME:
-        // It may answer a hello from before the link was given up. Nothing could be sent to this home.
+        // The welcome may respond to a hello from before the link was abandoned. It is then ignored, because nothing
+        // could be sent to this home server.
         if (this.#send !== undefined) this.#welcome(JSON.parse(content.toString()) as Welcome);
         return;
       case FRAME.MANY:
@@ -242,7 +260,7 @@ export class SharedMount {
         this.#recalled(nodesIn(content));
         return;
       case FRAME.TRUST:
-        // It answers a renewal from before the last hello, which has ended those leases.
+        // This responds to a renewal from before the last hello, which has ended those leases.
         if (!this.#isWelcome) return;
         if (!this.#isTrusting) this.#dropLeases();
         this.#trustedUntilMs = content.readDoubleLE(0) + TRUST_MS;
@@ -260,17 +278,17 @@ export class SharedMount {
     }
   }
 
-  /** In the order of the calls. */
+  /** Sends a frame, or delays it if `mayWait` is set. Frames are sent in the order of the calls. */
   #sendFrame(bytes: Buffer, mayWait = false): void {
     if (mayWait && this.#isTrusting) this.#frames.sendSoon(bytes);
     else this.#frames.send(bytes);
   }
 
-  /** Every second. */
+  /** Runs the mount's timers. Called every second. */
   tick(nowMs: number): void {
     this.#unsynced.nowMs = nowMs;
     if (!this.#isTrusting) this.#dropLeases();
-    // The home was not told about these while the cache was trusted.
+    // Report the files that were opened locally while the cache was trusted.
     if (!this.#isTrusting && this.#isWelcome) this.#announceOpen();
     if (this.#isWelcome) this.#renewLeases();
     if (this.#isWelcome && this.#unsynced.isDue) this.#syncAll();
@@ -291,7 +309,7 @@ export class SharedMount {
     return this.#clock.monotonicMs() < this.#trustedUntilMs;
   }
 
-  /** No more recalls will come, so the cache cannot be trusted. */
+  /** Drops all leases. No more recalls will arrive, so the cache cannot be trusted. */
   #dropLeases(): void {
     this.#frames.flush();
     if (this.#trustedUntilMs > 0) {
@@ -309,7 +327,14 @@ export class SharedMount {
     if (open.length > 0) this.#sendFrame(frame(FRAME.OPENED, open));
   }
 
-  /** Another machine wants to change these files. Local writes are sent before the confirmation. */
+  /**
+   * Handles a recall: another machine wants to change these files.
+   *
+   * This machine may have acknowledged writes to them that the home server does not have yet, and may have opened them
+   * without telling it. Both are sent before the confirmation, over the same ordered link. The home server lets the
+   * other request proceed as soon as the confirmation arrives. If the confirmation came first, a reader elsewhere would
+   * miss an acknowledged write, or a file that a program has open here could be deleted under it.
+   */
   #recalled(nodes: readonly bigint[]): void {
     const { memory } = this.#known;
     this.#announceOpen(nodes);
@@ -344,7 +369,7 @@ export class SharedMount {
     for (const [unique, { bytes }] of this.#pending.all)
       if (this.#isLockLost(requestIn(bytes))) this.#fail(unique, ERRNO.EIO);
       else this.#send?.(frame(FRAME.REQUEST, bytes));
-    // Sent after them, so that the home knows that it has them all.
+    // The renewal is sent after the repeated requests, so that the home server knows that it has them all.
     this.#renewLeases();
   }
 
@@ -356,7 +381,7 @@ export class SharedMount {
       this.#kernel.answer(unique, ERRNO.EIO);
       return;
     }
-    // The home must know of each open file before it deletes one, or the file vanishes under its program.
+    // The home server must know of each open file before it deletes one, or the file vanishes under its program.
     const isLocal = this.#isTrusting && (operation !== OP.OPEN || this.#pending.removals === 0);
     if (removesName(operation) && this.#held.hasQuiet && this.#isWelcome) this.#announceOpen();
     const known = isLocal ? this.#known.answer(request) : undefined;
@@ -367,7 +392,7 @@ export class SharedMount {
     }
     switch (operation) {
       case OP.GETXATTR:
-        // Asked before the first write to each file.
+        // The kernel requests the capabilities before the first write to each file.
         if (isLocal && this.#made.has(node) && request.body.toString('latin1', 8) === CAPABILITIES) {
           this.#kernel.answer(unique, ERRNO.ENODATA);
           return;
@@ -410,7 +435,7 @@ export class SharedMount {
       this.#kernel.answer(unique, ERRNO.ENOLCK);
       return;
     }
-    // The home need not send what the kernel has.
+    // Append the cached version, so that the home server need not send content that the kernel already has.
     const version = operation === OP.OPEN ? this.#known.versionOf(node) : undefined;
     const copy = version === undefined ? Buffer.from(bytes) : Buffer.concat([bytes, Buffer.from(version, 'latin1')]);
     if (this.#mayWrite(request)) copy.writeUInt32LE(1, IN_HEAD + EARLY_AT);
@@ -419,7 +444,9 @@ export class SharedMount {
     if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, copy), pending.isAnswered);
   }
 
-  /** A program must not go on with a file whose lock another machine has taken. */
+  /**
+   * Whether a request uses a file whose lock another machine has taken. A program must not continue with such a file.
+   */
   #isLockLost(request: Request): boolean {
     if (!this.#held.hasLost) return false;
     const { operation, node } = request;
@@ -427,7 +454,7 @@ export class SharedMount {
     return (uses ? [node] : writtenBy(request, changesOf(request))).some((file) => this.#held.isLost(file));
   }
 
-  /** Asks something of its own. */
+  /** Sends a request of this process's own to the home server. */
   #ask(operation: number, node: bigint, body: Buffer): void {
     const bytes = Buffer.concat([Buffer.alloc(IN_HEAD), body]);
     bytes.writeUInt32LE(bytes.length, 0);
@@ -438,7 +465,7 @@ export class SharedMount {
     if (this.#isWelcome) this.#sendFrame(frame(FRAME.REQUEST, bytes));
   }
 
-  /** Programs that close a file without syncing it rely on this. */
+  /** Syncs the whole file system. Programs that close a file without syncing it rely on this. */
   #syncAll(): void {
     this.#ask(OP.SYNCFS, ROOT, Buffer.alloc(8));
   }
@@ -450,7 +477,7 @@ export class SharedMount {
     for (const changed of changes) this.#known.memory.begin(changed);
     if (operation === OP.SYNCFS) this.#unsynced.begin(unique);
     else if (operation === OP.FSYNC || operation === OP.FSYNCDIR) this.#unsynced.begin(unique, node);
-    // Nobody waits for a file to be closed.
+    // A RELEASE is answered at once, because no program waits for a file to be closed.
     const isAnswered = operation === OP.RELEASE || isEarly(request);
     const pending = {
       bytes,
@@ -483,7 +510,7 @@ export class SharedMount {
       this.#unsynced.mustWait;
   }
 
-  /** Gives a request up. The home may have executed it, or may still do so. */
+  /** Abandons a request. The home server may have executed it, or may still do so. */
   #fail(unique: bigint, errno: number): void {
     const pending = this.#settle(unique, errno)!;
     this.#needsHello ||= CHANGES_SESSION.has(pending.operation);
@@ -491,7 +518,10 @@ export class SharedMount {
     if (!this.#isHeard(pending, unique, errno)) this.#kernel.answer(unique, errno);
   }
 
-  /** Nobody waits for this answer any more. */
+  /**
+   * Whether the kernel no longer waits for this response. A failed write that was already acknowledged is recorded as
+   * lost.
+   */
   #isHeard({ isAnswered, operation, node }: PendingRequest, unique: bigint, errno: number): boolean {
     if (isAnswered && errno !== 0 && operation === OP.WRITE) this.#loseWrite(node, errno);
     return isAnswered || unique >= OWN_FROM;
@@ -508,7 +538,10 @@ export class SharedMount {
     return errno !== undefined;
   }
 
-  /** Only a request that waits for a lock can be interrupted; all others are answered soon. */
+  /**
+   * Handles an interrupt. Only a request that waits for a lock can be interrupted, because all others are answered
+   * soon.
+   */
   #interrupt(bytes: Buffer, unique: bigint): void {
     const pending = this.#pending.all.get(unique);
     if (pending?.operation !== OP.SETLKW) return;
@@ -517,7 +550,10 @@ export class SharedMount {
     else this.#fail(unique, ERRNO.EINTR);
   }
 
-  /** Writes are already acknowledged, so closing a file without locks needs no request to the home. */
+  /**
+   * Handles FLUSH locally if possible. Writes are already acknowledged, so closing a file without locks needs no
+   * request to the home server.
+   */
   #flushHere(request: Request): boolean {
     const hadLocks = this.#held.flushed(request);
     if (this.#failLost(request)) {
@@ -528,21 +564,24 @@ export class SharedMount {
     return !hadLocks;
   }
 
-  /** True for a delegated file with space for the data: the home gets the write before any other machine can read it. */
+  /**
+   * Whether a write may be acknowledged locally. That requires a delegated file and reserved space, and the home server
+   * then gets the write before any other machine can read the file.
+   */
   #mayWrite({ operation, node, body }: Request): boolean {
     if (operation !== OP.WRITE || !this.#alone.has(node) || !this.#isTrusting) return false;
     const size = body.readUInt32LE(16);
-    // An append could be applied twice if the home's process died in between.
+    // An append could be applied twice if the home server's process died in between.
     if ((body.readUInt32LE(32) & (O.APPEND | O.DSYNC)) !== 0 || size > this.#writableBytes) return false;
     this.#writableBytes -= size;
     return true;
   }
 
-  /** Returns true if the home need not be told. */
+  /** Handles RELEASE. Returns true if the home server need not be notified. */
   #closed(request: Request): boolean {
     const locks = this.#held.released(request);
     const isQuiet = this.#held.closed(request);
-    // RELEASE ends a flock at the home, if it is sent there.
+    // A RELEASE that is sent to the home server ends the flock there. All other locks are released explicitly.
     for (const lock of locks) if (isQuiet || lock.kind === 'fcntl') this.#ask(OP.SETLK, request.node, unlockOf(lock));
     if (!this.#held.isOpenThere(request.node)) this.#alone.delete(request.node);
     if (isQuiet) this.#kernel.answer(request.unique, 0);
@@ -551,7 +590,7 @@ export class SharedMount {
 
   // ── answers ─────────────────────────────────────────────────────────────────────────────────
 
-  /** `isKnown`: the response may be cached until it is recalled. */
+  /** Handles a response from the home server. `isKnown` means that it may be cached until it is recalled. */
   #answered(answer: Buffer, isKnown: boolean): void {
     const unique = answer.readBigUInt64LE(8);
     const errno = -answer.readInt32LE(4);
@@ -565,16 +604,16 @@ export class SharedMount {
     if (operation === OP.SYNCFS) this.#syncsAll = errno !== ERRNO.ENOSYS;
     const noted = errno === 0 ? this.#noted(pending, answer, isKnown) : answer;
     if (!isKnown && errno === 0) askAgain(operation, noted);
-    // Earlier writes may have been acknowledged here, and failed at the home.
+    // Earlier writes may have been acknowledged here, and then failed at the home server.
     const isSync = operation === OP.FSYNC || operation === OP.FSYNCDIR;
     const lost = isSync && errno === 0 && unique < OWN_FROM ? this.#unsynced.takeLost(node) : undefined;
     if (lost !== undefined) this.#kernel.answer(unique, lost);
     else if (!this.#isHeard(pending, unique, errno)) this.#kernel.write(noted);
   }
 
-  /** Records the effect for the next home. Returns the response for the kernel. */
+  /** Records the effect of a request for the next home server. Returns the response for the kernel. */
   #noted({ operation, node, bytes, changes, isAnswered }: PendingRequest, answer: Buffer, isKnown: boolean): Buffer {
-    // A new name is a change of its folder only.
+    // A new hard link counts only as a change of its folder.
     for (const changed of operation === OP.LINK ? [node] : changes) this.#changed(changed);
     const body = bytes.subarray(IN_HEAD);
     switch (operation) {
@@ -596,12 +635,12 @@ export class SharedMount {
       case OP.LINK:
         return shortened(answer, OUT_HEAD + ENTRY);
       case OP.WRITE:
-        // The program has heard that all of it was written.
+        // The program was already told that all of the data was written.
         if (isAnswered && answer.readUInt32LE(OUT_HEAD) < body.readUInt32LE(16)) this.#loseWrite(node, ERRNO.ENOSPC);
         return shortened(answer, OUT_HEAD + 8);
       case OP.SETLK:
       case OP.SETLKW:
-        // Before the lock is granted, so that the kernel rereads what others may have changed.
+        // Invalidate the file before the lock is granted, so that the kernel rereads what others may have changed.
         if (this.#held.locked(node, body)) this.#kernel.forget(node);
         return answer;
       default:
@@ -609,7 +648,10 @@ export class SharedMount {
     }
   }
 
-  /** The home says which files these names had, behind the attributes of their folder. */
+  /**
+   * Drops the files that had the affected names from the cache. The home server lists them in its response, after the
+   * attributes of their folder.
+   */
   #withoutNames(answer: Buffer): Buffer {
     for (const node of nodesIn(answer.subarray(OUT_HEAD + ATTRIBUTES))) this.#known.memory.forgetFile(node);
     return shortened(answer, OUT_HEAD);
@@ -635,10 +677,10 @@ export class SharedMount {
     return opened;
   }
 
-  /** `at`: of fuse_open_out in the answer. */
+  /** Handles the response to an open. `at` is the offset of fuse_open_out in it. */
   #opened(node: bigint, flags: number, answer: Buffer, at: number): Buffer {
     this.#held.opened(node, false);
-    // The kernel would read only up to the size that it remembers.
+    // Invalidate the attributes, or the kernel would read only up to the size that it has cached.
     if (this.#clock.monotonicMs() < this.#unleasedUntilMs) this.#kernel.forget(node);
     if (answer.readUInt32LE(at + ALONE_AT) === 1 && this.#isTrusting) this.#alone.add(node);
     answer.writeUInt32LE(0, at + ALONE_AT);

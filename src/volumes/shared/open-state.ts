@@ -1,5 +1,6 @@
 /**
- * The open files and locks that this machine's programs hold on a shared volume. A new home learns them in the handshake.
+ * The open files and locks that this machine's programs hold on a shared volume. A new home server learns them in the
+ * handshake.
  * Pure; mount.ts reports the events.
  */
 import { END, LockTable, wholeFile, type Lock } from './locks.ts';
@@ -11,10 +12,10 @@ const listOf = (files: ReadonlyMap<bigint, number>): OpenFile[] =>
 
 export class OpenState {
   readonly #open = new Map<bigint, number>();
-  /** Those that the home has not been told about. */
+  /** The open counts that have not been reported to the home server. */
   readonly #unreported = new Map<bigint, number>();
   readonly #locks = new LockTable(() => undefined);
-  /** By file and owner of fcntl locks: the handle of the open file through which it took the last one. */
+  /** For each file and owner of fcntl locks, the handle of the open file through which the owner took its last lock. */
   readonly #lockers = new Map<bigint, Map<string, bigint>>();
   /** Files whose locks another machine has taken. They cannot be used until they are closed. */
   readonly #lost = new Set<bigint>();
@@ -49,13 +50,13 @@ export class OpenState {
 
   // ── files ───────────────────────────────────────────────────────────────────────────────────
 
-  /** `isQuiet`: the home was not asked. */
+  /** Records an open. `isQuiet` means that it was answered locally, without the home server. */
   opened(node: bigint, isQuiet: boolean): void {
     this.#open.set(node, (this.#open.get(node) ?? 0) + 1);
     if (isQuiet) this.#unreported.set(node, (this.#unreported.get(node) ?? 0) + 1);
   }
 
-  /** On RELEASE. Returns true if the home need not be told. */
+  /** Records a RELEASE. Returns true if the home server need not be notified. */
   closed({ node, body }: Request): boolean {
     const count = this.#open.get(node) ?? 0;
     const quiet = this.#unreported.get(node) ?? 0;
@@ -74,12 +75,12 @@ export class OpenState {
     return this.#unreported.size > 0;
   }
 
-  /** The home knows that a program here has it open. */
+  /** Whether the home server knows that a program here has the file open. */
   isOpenThere(node: bigint): boolean {
     return (this.#open.get(node) ?? 0) > (this.#unreported.get(node) ?? 0);
   }
 
-  /** The opens of these files, or of all, that the home does not know yet. They count as reported afterwards. */
+  /** Returns the unreported opens of these files, or of all files, and marks them as reported. */
   takeQuiet(nodes: readonly bigint[] = [...this.#unreported.keys()]): OpenFile[] {
     const files = new Map<bigint, number>();
     for (const node of nodes) {
@@ -93,8 +94,9 @@ export class OpenState {
   // ── locks ───────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * By SETLK or SETLKW, before the home has it. What it gives up counts from now on: the home may grant that to another machine,
-   * and die before it answers. A next home would then take one of the two locks for lost.
+   * Records a SETLK or SETLKW before it is sent. Any lock that the request gives up counts as released from now on. The
+   * home server may grant that range to another machine and die before it responds. If this machine still claimed the
+   * lock, the next home server would see two conflicting locks and treat one of them as lost.
    */
   locking(node: bigint, body: Buffer): void {
     const lock = lockIn('', node, body);
@@ -103,11 +105,12 @@ export class OpenState {
     else if (lock.kind === 'flock') this.#locks.free(lock);
   }
 
-  /** By SETLK or SETLKW, which the home has answered. Returns whether it is a new lock. */
+  /** Records a SETLK or SETLKW that the home server has answered. Returns whether a lock was acquired. */
   locked(node: bigint, body: Buffer): boolean {
     if (isUnlock(body)) return false;
     const lock = lockIn('', node, body);
-    // Another owner here has made way for it, and the response to that request is still to come.
+    // Another owner on this machine has released the conflicting range, but the response to that request has not
+    // arrived yet.
     for (let other; (other = this.#locks.conflict(lock)) !== undefined;)
       this.#locks.free({ ...other, start: Math.max(other.start, lock.start), end: Math.min(other.end, lock.end) });
     this.#locks.take(lock);
@@ -115,7 +118,10 @@ export class OpenState {
     return true;
   }
 
-  /** A file that an earlier release has opened has the handle 0, like all others. */
+  /**
+   * Records the handle through which an owner took a lock. Handle 0 is skipped, because all files opened by an earlier
+   * release have it.
+   */
   #noteLocker(node: bigint, owner: string, handle: bigint): void {
     if (handle !== 0n)
       this.#lockers.set(node, (this.#lockers.get(node) ?? new Map<string, bigint>()).set(owner, handle));
@@ -127,8 +133,9 @@ export class OpenState {
   }
 
   /**
-   * By RELEASE: frees and returns the locks of the open file itself: flock, and F_OFD_SETLK. FUSE neither marks the latter nor unlocks
-   * them. But a process has lost its own by FLUSH before, so an owner that is left with this handle is the open file.
+   * On RELEASE, frees and returns the locks that belong to the open file itself: flock and F_OFD_SETLK. FUSE neither
+   * marks the latter nor unlocks them. But a process has already lost its own locks through FLUSH, so any owner that
+   * remains for this handle is the open file.
    */
   released({ node, body }: Request): Lock[] {
     const handle = body.readBigUInt64LE(0);
@@ -144,7 +151,7 @@ export class OpenState {
     return locks;
   }
 
-  /** By FLUSH: a process that closes a file loses its locks of fcntl there. Returns whether it had some. */
+  /** On FLUSH, drops the fcntl locks of the process that closes the file. Returns whether it had any. */
   flushed({ node, body }: Request): boolean {
     const owner = ownerIn(body);
     this.#forgetLocker(node, owner);

@@ -1,12 +1,12 @@
 /** What each FUSE operation changes and looks up, and which are not idempotent. Pure. */
 import { ALONE_AT, ATTRIBUTES, CHANGES_NAMES, ENTRY, entriesIn, OP, OUT_HEAD, type Request, O } from './protocol.ts';
 
-/** FATTR_SIZE. */
+/** The FATTR_SIZE flag. */
 const SETS_SIZE = 8;
-/** The answer to OPEN with the file's attributes. */
+/** The size of the response to OPEN, including the file's attributes. */
 const OPENED_BYTES = 16 + ATTRIBUTES;
 
-/** A retry of these must get the first response: others may have changed the file in between. */
+/** The operations whose retry must get the original response, because others may have changed the file in between. */
 const ONCE: ReadonlySet<number> = new Set([
   ...CHANGES_NAMES,
   OP.OPEN,
@@ -22,11 +22,11 @@ const ONCE: ReadonlySet<number> = new Set([
 ]);
 export const isOnce = (operation: number): boolean => ONCE.has(operation);
 
-/** Requests that may delete a file. */
+/** Whether an operation may delete a file. */
 export const removesName = (operation: number): boolean =>
   operation === OP.UNLINK || operation === OP.RENAME || operation === OP.RENAME2;
 
-/** Requests that change what the home records of a machine: its open files and its locks. */
+/** The operations that change what the home server records about a machine: its open files and its locks. */
 export const CHANGES_SESSION: ReadonlySet<number> = new Set([
   OP.OPEN,
   OP.CREATE,
@@ -36,7 +36,10 @@ export const CHANGES_SESSION: ReadonlySet<number> = new Set([
   OP.SETLKW,
 ]);
 
-/** The response to a retry: the machine is no longer alone with the file, and can reread its content. */
+/**
+ * Returns the form of a response that is kept for retries. It grants no write delegation and omits the content, which
+ * the machine can reread.
+ */
 export function repeatable(operation: number, answer: Buffer): Buffer {
   const at = operation === OP.OPEN ? OUT_HEAD : operation === OP.CREATE ? OUT_HEAD + ENTRY : 0;
   if (at === 0 || answer.length === OUT_HEAD) return answer;
@@ -46,7 +49,7 @@ export function repeatable(operation: number, answer: Buffer): Buffer {
   return again;
 }
 
-/** Of the files that this request changes, those whose content changes. */
+/** Returns those of the files changed by a request whose content changes. */
 export function writtenBy({ operation, body }: Request, changed: readonly bigint[]): readonly bigint[] {
   switch (operation) {
     case OP.WRITE:
@@ -63,7 +66,7 @@ export function writtenBy({ operation, body }: Request, changed: readonly bigint
   }
 }
 
-/** The files whose names were asked for. */
+/** Returns the files that a request has looked up by name. */
 export function foundIn(operation: number, answer: Buffer): bigint[] {
   switch (operation) {
     case OP.LOOKUP:
@@ -79,7 +82,7 @@ export function foundIn(operation: number, answer: Buffer): bigint[] {
   }
 }
 
-/** Files of which this request changes the attributes or the content. */
+/** Returns the files whose attributes or content a request changes. */
 export function changesOf({ operation, node, body }: Request): bigint[] {
   switch (operation) {
     case OP.SETATTR:

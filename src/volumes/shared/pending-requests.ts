@@ -8,11 +8,11 @@ export interface PendingRequest {
   operation: number;
   node: bigint;
   sinceMs: number;
-  /** The kernel has its answer. */
+  /** True if the kernel has already received a response. */
   isAnswered: boolean;
-  /** A signal has reached the program that waits for this lock. */
+  /** True if a signal has interrupted the program that waits for this lock. */
   isInterrupted: boolean;
-  /** What this request changes. */
+  /** The files that this request changes. */
   changes: readonly bigint[];
 }
 

@@ -1,7 +1,7 @@
 /**
- * The FUSE requests (linux/fuse.h, 7.31), and the protocol that carries them to a volume's home. Requests and responses keep
- * the kernel's format. Files are identified by their numbers in the volume's file system, so that they mean the same at the
- * next home.
+ * The FUSE requests (linux/fuse.h, 7.31), and the protocol that carries them to a shared volume's home server. Requests
+ * and responses keep the kernel's format. Files are identified by their numbers in the volume's file system, so that
+ * the numbers stay valid at the next home server.
  */
 
 import { END, type Lock } from './locks.ts';
@@ -46,7 +46,7 @@ export const OP = {
   LSEEK: 46,
   COPY_FILE_RANGE: 47,
   SYNCFS: 50,
-  /** Not a kernel operation: a machine prefetches small files. The body has their numbers. */
+  /** Prefetches small files, whose numbers are in the body. This is not a kernel operation. */
   BRING: 4096,
 } as const;
 
@@ -67,7 +67,7 @@ export const ERRNO = {
   ESTALE: 116,
 } as const;
 
-/** Requests that change names or attributes, and so are not idempotent. */
+/** The operations that change names or attributes, and so are not idempotent. */
 export const CHANGES_NAMES: ReadonlySet<number> = new Set([
   OP.SYMLINK,
   OP.MKNOD,
@@ -85,18 +85,24 @@ export const OUT_HEAD = 16;
 export const ATTRIBUTES = 88;
 export const ENTRY = 40 + ATTRIBUTES;
 export const ROOT = 1n;
-/** A flag after the open file in the home's response: this machine may acknowledge writes before the home does (leases.ts). */
+/** The offset of a flag in the response to an open, which grants this machine a write delegation (leases.ts). */
 export const ALONE_AT = 12;
-/** A flag in place of the handle in the home's response to CREATE: no other machine had made the file first. */
+/**
+ * The offset of a flag that replaces the handle in the response to CREATE. It means that no other machine created the
+ * file first.
+ */
 export const IS_NEW_AT = 0;
-/** A flag in the padding of WRITE: the program already has its response, and may have closed the file. */
+/**
+ * The offset of a flag in the padding of WRITE. It means that the program already has its response, and may have closed
+ * the file.
+ */
 export const EARLY_AT = 36;
-/** Flags of open(2), the same on x64 and arm64. */
+/** The flags of open(2), which are the same on x64 and arm64. */
 export const O = { ACCMODE: 3, EXCL: 0o200, TRUNC: 0o1000, APPEND: 0o2000, DSYNC: 0o10000 } as const;
 
 export interface Request {
   operation: number;
-  /** As the kernel numbers its requests. */
+  /** The request number assigned by the kernel. */
   unique: bigint;
   node: bigint;
   uid: number;
@@ -122,18 +128,23 @@ export function answerTo(unique: bigint, errno: number, body?: Uint8Array): Buff
   return answer;
 }
 
-/** Size and change times from the attributes. While they are unchanged, so is the content. */
+/**
+ * Returns a file's content version: the size and change times from its attributes. While they are unchanged, so is the
+ * content.
+ */
 export const versionIn = (attributes: Buffer): string =>
   attributes.toString('latin1', 8, 16) + attributes.toString('latin1', 32, 60);
-/** The body of OPEN as the kernel writes it. The version of what the kernel still has of the file may follow. */
+/**
+ * The size of the OPEN body as the kernel writes it. The version of the content that the kernel has cached may follow.
+ */
 export const OPEN_BYTES = 8;
 
-/** The greatest offset of Linux. */
+/** The largest file offset on Linux. */
 export const OFFSET_MAX = 2n ** 63n - 1n;
 export const LOCK = { SHARED: 0, EXCLUSIVE: 1, NONE: 2 } as const;
 const IS_FLOCK = 1;
 
-/** The lock that GETLK, SETLK or SETLKW are about. */
+/** Parses the lock in a GETLK, SETLK or SETLKW request. */
 export function lockIn(client: string, file: bigint, body: Buffer): Lock {
   const end = body.readBigUInt64LE(24);
   return {
@@ -159,38 +170,41 @@ export function unlockOf({ owner, kind }: Pick<Lock, 'owner' | 'kind'>): Buffer 
 
 export const isUnlock = (body: Buffer): boolean => body.readUInt32LE(32) === LOCK.NONE;
 
-/** A frame between a machine and the home: its kind (u8), then a request, an answer, or JSON. */
+/**
+ * The kinds of frames between a machine and the home server. A frame is its kind (u8), followed by a request, a
+ * response or JSON.
+ */
 export const FRAME = {
-  /** From a machine: Hello. It comes first on every link, and before anything else when the home has changed. */
+  /** A machine's `Hello`. It is the first frame on every link, and the first after the home server has changed. */
   HELLO: 1,
   REQUEST: 2,
   /** The machine has unmounted the volume. */
   BYE: 3,
-  /** A heartbeat that the home should answer. */
+  /** A heartbeat that the home server must answer. */
   BEAT: 4,
   /**
-   * Lease renewal: a reading of the machine's clock, and in the response the bytes that it may write before they are
-   * acknowledged.
+   * A lease renewal. It carries a reading of the machine's clock, and the response adds the number of bytes that the
+   * machine may acknowledge locally.
    */
   TRUST: 5,
-  /** The machine has had these files open without a request: OpenFile[]. */
+  /** Reports files that the machine has opened without a request, as `OpenFile`[]. */
   OPENED: 6,
   /** The machine has given up its leases on these files. */
   RECALLED: 7,
-  /** Both ways: several frames, the length (u32) before each. */
+  /** A batch of frames, in either direction, each preceded by its length (u32). */
   MANY: 8,
-  /** From the home: Welcome. */
+  /** The home server's `Welcome`. */
   WELCOME: 11,
   ANSWER: 12,
-  /** The volume is not, or no longer, served there: ask the cluster. */
+  /** The volume is not, or no longer, served by this node. The machine must look it up in the cluster. */
   ELSEWHERE: 13,
-  /** An answer that stays true until the home recalls it. */
+  /** A response that may be cached until the home server recalls it. */
   KNOWN: 14,
   /** Another machine wants to change these files, and waits for RECALLED. */
   RECALL: 15,
-  /** The names of the machines that use the volume beside that of the home: string[]. */
+  /** The names of the machines that use the volume, other than the home server's own, as string[]. */
   OTHERS: 16,
-  /** The home is remounting the file system; machines should wait instead of looking for another home. */
+  /** The home server is remounting the file system. Machines should wait instead of looking for another home server. */
   WAIT: 17,
 } as const;
 
@@ -206,7 +220,7 @@ export function bytesOf(nodes: readonly bigint[]): Buffer {
   return bytes;
 }
 
-/** The names in an answer to READDIRPLUS, without `.` and `..`. `at`: of their entries. */
+/** Yields the entries of a READDIRPLUS response, without `.` and `..`. `at` is the offset of each entry. */
 export function* entriesIn(answer: Buffer): Generator<{ name: string; node: bigint; at: number }> {
   for (let at = 0; at + ENTRY + 24 <= answer.length;) {
     const length = answer.readUInt32LE(at + ENTRY + 16);
@@ -219,7 +233,7 @@ export function* entriesIn(answer: Buffer): Generator<{ name: string; node: bigi
 export const isEarly = ({ operation, body }: Request): boolean =>
   operation === OP.WRITE && body.readUInt32LE(EARLY_AT) === 1;
 
-/** The text of a name, up to its end. */
+/** Reads a null-terminated name from a request body. */
 export const nameIn = (body: Buffer, from = 0): string => body.toString('latin1', from, body.indexOf(0, from));
 
 export function framesIn(content: Buffer): Buffer[] {
@@ -229,7 +243,7 @@ export function framesIn(content: Buffer): Buffer[] {
   return frames;
 }
 
-/** One frame for all of them. */
+/** Combines several frames into one. */
 export function together(frames: readonly Buffer[]): Buffer {
   if (frames.length === 1) return frames[0]!;
   const lengths = Buffer.allocUnsafe(frames.length * 4);
@@ -244,7 +258,7 @@ export interface OpenFile {
   count: number;
 }
 
-/** A lock as JSON: numbers past 2^53 are strings, and a missing end is that of the file. */
+/** A held lock in JSON form. Numbers that may exceed 2^53 are strings, and a missing end means the end of the file. */
 export interface HeldLock {
   owner: string;
   node: string;
@@ -256,32 +270,42 @@ export interface HeldLock {
 }
 
 /**
- * A machine's state for a volume, sent first on each link. It replaces what the home has recorded, since requests and responses
- * may have been lost with the last link, and the machine may have given some up.
+ * A machine's state for a volume, sent first on each link.
+ *
+ * It replaces the open files and locks that the home server has recorded for the session, except for what the still
+ * pending requests have done. Requests and responses may have been lost with the last link, and the machine may have
+ * abandoned some. If the home server kept its own view, a lost frame could leave a lock that no program holds and that
+ * nobody would ever release.
  */
 export interface Hello {
-  /** Identifies this mount; another session is unrelated to what was open before. */
+  /** The id of this mount's session. A different session is unrelated to what was open before. */
   session: string;
   open: OpenFile[];
-  /** For the next process of this machine, not for the home: those that no home has been told about. */
+  /**
+   * The open files that no home server has been told about. This is for the machine's next process, not for the home
+   * server.
+   */
   quiet?: OpenFile[];
-  /** They are not among `open`, but a RELEASE for each is pending. */
+  /** The files that are not in `open`, but whose RELEASE is still pending. */
   closing?: OpenFile[];
-  /** The numbers of the requests without a response. `open` and `locks` lack what these have opened and locked. */
+  /** The numbers of the unanswered requests. `open` and `locks` do not include what these have opened and locked. */
   pending?: string[];
   locks: HeldLock[];
-  /** For the next process of this machine: the files whose locks another machine has taken. */
+  /** The files whose locks another machine has taken. This is for the machine's next process. */
   lost?: string[];
-  /** For the next process of this machine, not for the home: through which open file each owner has taken locks of fcntl. */
+  /**
+   * The open file through which each owner has taken fcntl locks. This is for the machine's next process, not for the
+   * home server.
+   */
   lockers?: { node: string; owner: string; handle: string }[];
-  /** It answers recalls, and so gets leases. */
+  /** True if the machine responds to recalls, and so can be granted leases. */
   remembers?: boolean;
-  /** What it last heard by OTHERS. */
+  /** The machines from the last OTHERS frame. */
   others?: readonly string[];
 }
 
 export interface Welcome {
-  /** Changes when the file system was remounted: what was not synced may be gone. */
+  /** A token that changes when the file system was remounted, which means that unsynced data may be lost. */
   mounted: string;
   /** Files whose locks another machine has taken. */
   lost: string[];

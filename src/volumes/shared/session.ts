@@ -1,12 +1,14 @@
-/** What a home records of one machine's mount: its open files, and its requests as far as a retry needs them. Pure. */
+/**
+ * A home server's session for one machine's mount: its open files, and as much of its requests as retries need. Pure.
+ */
 import { assert } from '#src/base/fault.ts';
 import type { Lock } from './locks.ts';
 import type { Hello } from './protocol.ts';
 
-/** How many responses are kept for a machine's retries. It has fewer such requests in flight. */
+/** The number of responses that are kept for a machine's retries. A machine has fewer such requests in flight. */
 const ANSWERS_MAX = 512;
 
-/** What a request has added to the state of its machine, which learns that only from the response. */
+/** A change that a request has made to its machine's state, which the machine learns only from the response. */
 type Effect = { node: bigint; opens: 1 | -1 } | { lock: Lock };
 
 export interface RetainedFiles {
@@ -17,21 +19,30 @@ export interface RetainedFiles {
 export class Session {
   readonly client: string;
   readonly id: string;
-  /** It answers recalls. */
+  /** Whether the machine responds to recalls. */
   readonly remembers: boolean;
-  /** Undefined if it has a link. */
+  /** The time since which the machine has had no link, or undefined while it has one. */
   silentSinceMs: number | undefined;
-  /** Requests that wait or run, by their number. One that is no longer here is neither executed nor answered. */
+  /**
+   * The numbers of the waiting and running requests. A request that is removed from this set is neither executed nor
+   * answered.
+   */
   readonly running = new Set<bigint>();
-  /** How many of them are writes that the machine has acknowledged already. */
+  /** The number of waiting requests that are writes the machine has already acknowledged. */
   waitingWrites = 0;
-  /** How many such writes have failed, and wait for the error to be sent. */
+  /** The number of already acknowledged writes that have failed, and whose error has not been sent yet. */
   failedWrites = 0;
-  /** Files whose locks it could not reclaim. The response that says so may be lost. */
+  /**
+   * The files whose locks the machine could not reclaim. They are remembered because the response that reports this may
+   * be lost.
+   */
   lost: Set<bigint> = new Set();
   #open = new Map<bigint, number>();
   readonly #answers = new Map<bigint, Buffer>();
-  /** Their numbers, as a ring: a Map finds its oldest entry only by passing all that were deleted. */
+  /**
+   * The numbers of the kept responses, as a ring buffer. A Map could find its oldest entry only by skipping all deleted
+   * ones.
+   */
   readonly #order: bigint[] = [];
   #next = 0;
   readonly #effects = new Map<bigint, Effect>();
@@ -62,7 +73,7 @@ export class Session {
     assert(this.#answers.size === this.#order.length, 'a request of % was executed twice', this.client);
   }
 
-  /** The locks that these requests were granted. */
+  /** Returns the locks that were granted to these requests. */
   locksOf(pending: ReadonlySet<bigint>): Lock[] {
     return [...this.#effects].flatMap(([unique, effect]) =>
       pending.has(unique) && 'lock' in effect ? effect.lock : [],
@@ -76,13 +87,13 @@ export class Session {
 
   // ── open files ──────────────────────────────────────────────────────────────────────────────
 
-  /** The request has opened and retained it. */
+  /** Records that a request has opened and retained a file. */
   opened(unique: bigint, node: bigint): void {
     this.#open.set(node, (this.#open.get(node) ?? 0) + 1);
     this.#effects.set(unique, { node, opens: 1 });
   }
 
-  /** Returns whether the machine still has the file open. */
+  /** Records a close, and returns whether the machine still has the file open. */
   closed(unique: bigint, node: bigint): boolean {
     const count = this.#open.get(node) ?? 0;
     this.#effects.set(unique, { node, opens: -1 });
@@ -92,17 +103,17 @@ export class Session {
     return count > 1;
   }
 
-  /** The machine has opened it without a request. */
+  /** Retains a file that the machine has opened without a request. */
   retain(node: bigint, count: number): void {
     try {
       this.#files.retain(node, count);
       this.#open.set(node, (this.#open.get(node) ?? 0) + count);
     } catch {
-      // It was deleted while open, and vanished with the last home; programs that have it open get ESTALE.
+      // The file was deleted while open, and vanished with the last home server. Programs that have it open get ESTALE.
     }
   }
 
-  /** Takes the open files from a hello, with what its pending requests have done here. */
+  /** Replaces the open files with those in a hello, adjusted for what its pending requests have done here. */
   reopen({ open, closing = [] }: Hello, pending: ReadonlySet<bigint>): void {
     const counts = new Map<bigint, number>();
     const add = (node: bigint, count: number): void => void counts.set(node, (counts.get(node) ?? 0) + count);
@@ -111,7 +122,7 @@ export class Session {
       if (pending.has(unique) && 'node' in effect) add(effect.node, effect.opens);
     const before = this.#open;
     this.#open = new Map();
-    // In this order, a deleted file that stays open does not vanish.
+    // Retain before releasing, so that a deleted file that stays open does not vanish.
     for (const [node, count] of counts) if (count > 0) this.retain(node, count);
     for (const [node, count] of before) this.#files.release(node, count);
   }

@@ -20,53 +20,53 @@ import { FRAME, frame } from './protocol.ts';
 import { within } from './within.ts';
 
 const TICK_MS = 1000;
-/** A home that is silent for this long is considered dead. */
+/** A home server that is unresponsive for this long is considered dead. */
 const SILENT_MS = 5000;
-/** The time between two attempts to reach the home. */
+/** The time between two attempts to reach the home server. */
 const RECONNECT_MS = 200;
 /**
- * A disconnected home may come back. After this time other nodes ask the cluster to replace it; a node without a copy waits
- * longer.
+ * How long to wait for a disconnected home server to return before asking the cluster to replace it. A node without a
+ * copy waits longer.
  */
 const PATIENCE_MS = 2000;
 const NO_COPY_MS = 1500;
-/** Short enough that the kubelet gets the reason before its own timeout. */
+/** The timeout for staging a volume. It is short enough that the kubelet gets the reason before its own timeout. */
 const STAGE_MS = 90_000;
 const READ_AHEAD_KB = 1024;
-/** The time for pending requests before another process takes over. */
+/** How long to wait for pending requests before another process takes over. */
 const RELEASE_MS = 5000;
-/** The whole process has 4 s to end its volumes. */
+/** The timeout for stopping shared volumes. The whole process has 4 s to shut down its volumes. */
 const STOP_MS = 1000;
 /** The time between two checks for pending requests. */
 const SETTLE_MS = 5;
 
-/** What a StorageClass may name in `mountOptions`. */
+/** The options that a StorageClass may list in `mountOptions`. */
 export const MOUNT_OPTIONS: readonly string[] = ['ro', 'noatime', 'nodiratime', 'noexec', 'nosuid', 'nodev', 'sync'];
 
 interface Used {
   id: string;
   mount: SharedMount;
-  /** The node that is, or was, the home. */
+  /** The node that is, or last was, the volume's home. */
   home: string | undefined;
-  /** It is the home from then on, as far as this node knows. */
+  /** The time since which that node has been the home, as far as this node knows. */
   homeSinceMs: number;
-  /** The home has said something. */
+  /** The time of the last message from the home server. */
   heardMs: number;
   isSeeking: boolean;
   hasEnded: boolean;
 }
 
-/** What a successor of this process has to know of a volume's files. */
+/** The state of a shared volume that a successor process needs. */
 export interface InheritedFiles {
   mount?: MountState | undefined;
-  /** The home is here, and its file system stays mounted. */
+  /** The mount token, if this node is the home and its file system stays mounted. */
   mounted?: string | undefined;
 }
 
 interface Held {
   id: string;
   descriptor: number;
-  /** '': these are files; otherwise a device, on which their home may be. */
+  /** '' for a shared volume's FUSE mount. Otherwise a block device, on which a home server's file system may be. */
   device: string;
   files?: InheritedFiles;
 }
@@ -108,12 +108,14 @@ export class Shares {
     return this.#used.has(id) || this.#mounts.of(id) !== undefined;
   }
 
-  /** The nodes to which this one needs links. */
+  /** The home nodes of the volumes in use here, to which this node needs links. */
   get homes(): string[] {
     return [...this.#used.values()].flatMap(({ home }) => home ?? []);
   }
 
-  /** The home is here, also while its file system is not mounted. */
+  /**
+   * The volumes that are being remounted here. This node remains their home, even while the file system is not mounted.
+   */
   get renewed(): string[] {
     return this.#homes.renewed;
   }
@@ -129,7 +131,7 @@ export class Shares {
     if (used === undefined || used.hasEnded) {
       await this.#seal(id);
       await this.#machine.unmount(path, { isLazy: true });
-      // Each Pod's own mount is read-only, so that this one can be unmounted cleanly.
+      // `ro` is applied to each Pod's own mount instead, so that this mount can be unmounted cleanly.
       const known = flags.filter((flag) => flag !== 'ro' && MOUNT_OPTIONS.includes(flag));
       const connection = await this.#machine.mountFuse(path, ['default_permissions', ...known]);
       const published = this.#mounts.of(id)?.published ?? [];
@@ -144,7 +146,7 @@ export class Shares {
           `no node serves the files of ${id} yet; its last home was ${used.home}`,
           'later',
         );
-    // More than FUSE's default, since each request is a round trip to the home.
+    // Read ahead more than FUSE's default, because each request is a round trip to the home server.
     await this.#machine.setReadAhead(path, READ_AHEAD_KB);
   }
 
@@ -181,7 +183,7 @@ export class Shares {
     for (const { path } of this.#mounts.of(id)?.published ?? []) await this.#host.seal(id, path);
   }
 
-  /** No Pod may start on the mounts of a process that has ended. */
+  /** Blocks all Pod mount paths, so that no Pod starts on the mounts of a process that has exited. */
   async sealAll(): Promise<void> {
     for (const { id } of this.#mounts.all) await this.#seal(id);
   }
@@ -206,7 +208,10 @@ export class Shares {
     );
   }
 
-  /** Finishes pending requests and sends no more. Fills in what a successor needs besides the descriptors. */
+  /**
+   * Prepares a handover: finishes pending requests, sends no more, and fills in what a successor needs besides the
+   * descriptors.
+   */
   async letGo(held: readonly Held[]): Promise<void> {
     this.#isStopped = true;
     for (const { mount } of this.#used.values()) mount.pause();
@@ -243,7 +248,7 @@ export class Shares {
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
       await this.#machine.unmount(path, { isLazy: true }).catch(failed);
     }
-    // What programs have written here may be on its way to a home here.
+    // Wait first, because data written by local programs may still be on its way to a local home server.
     await settled(this.#clock, [...this.#used.values()], STOP_MS);
     for (const { mount } of this.#used.values()) mount.close();
     await this.#homes.stop();
@@ -295,7 +300,7 @@ export class Shares {
     void this.#findHome(used);
   }
 
-  /** From the home of a volume. */
+  /** Handles a frame from a volume's home server. */
   answered(node: string, id: string, bytes: Buffer): void {
     const used = this.#used.get(id);
     if (used === undefined || used.home !== node) return;
@@ -305,7 +310,7 @@ export class Shares {
     else used.mount.receive(bytes, used.heardMs);
   }
 
-  /** The link to a node has opened; mounts that wait for it send their hello. */
+  /** Called when the link to a node has opened. Mounts that were waiting for it send their hello. */
   linked(node: string): void {
     for (const used of this.#used.values()) if (used.home === node) this.#greet(used);
   }
@@ -326,7 +331,8 @@ export class Shares {
       try {
         await this.#check(used, sinceMs);
       } catch (error) {
-        // The caller is told that the volume has no home: another node was faster, or the cluster does not answer.
+        // The caller is told that the volume has no home. Either another node was faster, or the cluster does not
+        // respond.
         if (this.#clock.monotonicMs() - sinceMs > STAGE_MS)
           this.#host.log(`${used.id} has no home: ${messageOf(error)}`);
       }
@@ -340,8 +346,8 @@ export class Shares {
     const record = await this.#host.newest(used.id);
     const { writer } = record;
     if (writer !== undefined && writer !== used.home) {
-      // Another node was faster, and gets the same timeout as the previous home. Without a link to it, this node would
-      // consider it silent forever.
+      // Another node became the home first, and gets the same timeout as the previous home. A link to it is requested,
+      // because otherwise this node would consider it unresponsive forever.
       [used.home, used.homeSinceMs] = [writer, this.#clock.monotonicMs()];
       this.#host.wantLinks();
     }
@@ -352,8 +358,8 @@ export class Shares {
     const lostMs = this.#clock.monotonicMs() - Math.max(sinceMs, used.homeSinceMs);
     if (writer !== node && lostMs < patienceMs) return;
     used.homeSinceMs = this.#clock.monotonicMs();
-    // The cluster refuses this while other nodes still reach the current home. This node may be replaced before the volume is
-    // mounted.
+    // The cluster rejects this while other nodes still reach the current home. This node may be replaced before the
+    // volume is mounted.
     await within(this.#clock, SILENT_MS, this.#homes.start(used.id, record));
     if (!this.#homes.isRunning(used.id)) return;
     used.home = node;
@@ -362,17 +368,17 @@ export class Shares {
 
   // ── the home ────────────────────────────────────────────────────────────────────────────────
 
-  /** From a machine that uses a volume. */
+  /** Handles a frame from a machine that uses a volume. */
   received(from: string, id: string, bytes: Buffer, answer: (frame: Buffer) => void): void {
     this.#homes.received(from, id, bytes, answer);
   }
 
-  /** The link from a node that may use volumes of this home. */
+  /** Called when a link has closed from a node that may use volumes served here. */
   closed(from: string): void {
     this.#homes.closed(from);
   }
 
-  /** The copies refuse this node, since another one is the home. */
+  /** Called when the volume's copies reject this node, because another node has become the home. */
   diskEnded(id: string): void {
     this.#homes.diskEnded(id);
   }
@@ -382,7 +388,7 @@ export class Shares {
   }
 }
 
-/** Waits until all requests are answered, or the timeout. */
+/** Waits until all requests are answered, or until the timeout. */
 async function settled(clock: Clock, some: readonly Used[], ms: number): Promise<void> {
   const until = clock.monotonicMs() + ms;
   while (some.some(({ mount }) => mount.isBusy) && clock.monotonicMs() < until) await pause(clock, SETTLE_MS);

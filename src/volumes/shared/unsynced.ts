@@ -1,35 +1,43 @@
 /**
- * Files with changes that the home has acknowledged but not synced. If it dies first they may be lost, and the next sync or
- * close of such a file reports that. Pure; mount.ts reports the events.
+ * Tracks the files with changes that the home server has acknowledged but not synced. Pure; mount.ts reports the
+ * events.
+ *
+ * Each change is tracked until a sync covers it. If the home server's file system is remounted before that, for example
+ * after a power cut or a failover, those changes may be lost. The next home server has no record of them, so only this
+ * machine can tell. It marks all tracked files as lost, and the next sync or close of such a file returns an error.
+ * Without this, a later `fsync` would succeed for data that no longer exists.
  */
 import { LIMITS } from './limits.ts';
 import { ERRNO } from './protocol.ts';
 
-/** With this many times the limit of files during a sync, programs wait for it. */
+/** Programs must wait for a running sync once the number of unsynced files reaches this multiple of the limit. */
 const WAITING_FACTOR = 4;
 /** Changes are synced after this time, like ext4's journal commit interval. */
 const AGE_MS = 5000;
-/** The longest rest after a slow sync. One that took longer has probably waited for a link or a home, not for the disk. */
+/**
+ * The longest pause after a slow sync. A sync that took longer has probably waited for a link or a home server, not for
+ * the disk.
+ */
 const REST_MS_MAX = 30_000;
 
 export class Unsynced {
-  /** Since when they have changes, the oldest first. */
+  /** The time of each file's first unsynced change, oldest first. */
   #files = new Map<bigint, number>();
-  /** By the request that syncs them. */
+  /** The files that are being synced, keyed by the request that syncs them. */
   readonly #syncing = new Map<bigint, readonly bigint[]>();
-  /** The request that syncs all. */
+  /** The running request that syncs all files, if any. */
   #whole: { request: bigint; sinceMs: number } | undefined;
-  /** The disk has other work until then. */
+  /** The time until which periodic syncs are paused, so that the disk can do other work. */
   #pausedUntilMs = 0;
-  /** Errors of writes that were acknowledged locally, or lost with their home. */
+  /** The errors of writes that failed after being acknowledged locally, or that were lost with their home server. */
   readonly #lost: Map<bigint, number>;
 
   readonly #filesMax: number;
 
-  /** The caller sets this before it reports an event. */
+  /** The current time, which the caller sets before it reports an event. */
   nowMs = 0;
 
-  /** It is unknown how old the changes of these files are, so they are due. */
+  /** The age of the changes to `files` is unknown, so they are due for a sync at once. */
   constructor(files: Iterable<bigint> = [], lost: Iterable<[bigint, number]> = [], filesMax = LIMITS.unsyncedFiles) {
     this.#filesMax = filesMax;
     this.#lost = new Map(lost);
@@ -44,12 +52,15 @@ export class Unsynced {
     if (!this.#files.has(node)) this.#files.set(node, this.nowMs);
   }
 
-  /** The home should sync them. */
+  /** Whether there are so many unsynced files that the home server should sync them. */
   get isFull(): boolean {
     return this.#whole === undefined && this.#files.size > this.#filesMax;
   }
 
-  /** Whether some are old enough to sync. After a slow sync, the disk is left alone for as long as that took. */
+  /**
+   * Whether some changes are old enough to sync. After a slow sync, the next one is delayed for as long as that one
+   * took.
+   */
   get isDue(): boolean {
     const [sinceMs = Infinity] = this.#files.values();
     return this.#whole === undefined && this.nowMs >= Math.max(sinceMs + AGE_MS, this.#pausedUntilMs);
@@ -63,7 +74,7 @@ export class Unsynced {
     return this.#files.keys().next().value!;
   }
 
-  /** A request syncs this file, or all. It may miss writes from now on. */
+  /** Records that a request starts to sync this file, or all files. Writes from now on may not be covered by it. */
   begin(request: bigint, node?: bigint): void {
     if (node !== undefined) {
       if (this.#files.delete(node)) this.#syncing.set(request, [node]);
@@ -86,12 +97,12 @@ export class Unsynced {
 
   // ── what is lost ────────────────────────────────────────────────────────────────────────────
 
-  /** The errors that no program has got yet. */
+  /** The errors that have not been reported to any program yet. */
   get lost(): ReadonlyMap<bigint, number> {
     return this.#lost;
   }
 
-  /** The home has ended, and its file system was remounted. */
+  /** Marks all unsynced changes as lost, because the home server has stopped and its file system was remounted. */
   loseAll(): void {
     for (const node of this.all) this.#lost.set(node, ERRNO.EIO);
     this.#files.clear();
@@ -102,7 +113,7 @@ export class Unsynced {
     this.#lost.set(node, errno);
   }
 
-  /** The next sync of a file with lost writes reports the error, and so does the next close. */
+  /** Returns and clears the error of a file with lost writes. The next sync or close of the file reports it. */
   takeLost(node: bigint): number | undefined {
     const errno = this.#lost.get(node);
     this.#lost.delete(node);

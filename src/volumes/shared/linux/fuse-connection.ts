@@ -1,4 +1,4 @@
-/** The real FuseConnection. Owns: the descriptor. */
+/** The Linux implementation of FuseConnection. Owns: the descriptor. */
 import { closeSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { messageOf } from '#src/base/fault.ts';
@@ -12,7 +12,7 @@ export class LinuxFuseConnection implements FuseConnection {
   #isEnded = false;
   #isPaused = false;
 
-  /** `descriptor` is mounted already. */
+  /** `descriptor` must already be mounted. */
   constructor(descriptor: number) {
     this.descriptor = descriptor;
   }
@@ -50,14 +50,15 @@ export class LinuxFuseConnection implements FuseConnection {
     try {
       writeSync(this.descriptor, bytes);
     } catch (error) {
-      // ENOENT: the caller was interrupted, or the kernel does not know this file. ENODEV, EPERM: it was unmounted.
+      // ENOENT means that the caller was interrupted, or that the kernel does not know this file. ENODEV and EPERM mean
+      // that the folder was unmounted.
       if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
         process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
     }
   }
 
   tryWrite(bytes: Uint8Array): boolean {
-    // Another file may have the descriptor's number by now.
+    // After closing, the descriptor number may already belong to another file.
     if (this.#isEnded) return false;
     try {
       writeSync(this.descriptor, bytes);

@@ -1,4 +1,4 @@
-/** The real HomeFileSystem, with the functions of libc for files that Node does not offer. */
+/** The Linux implementation of HomeFileSystem, using the libc file functions that Node does not offer. */
 import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
@@ -33,7 +33,7 @@ const FUNCTIONS = {
   posix_fadvise: ['i32', 'i64', 'i64', 'i32'],
   copy_file_range: ['i32', 'buffer', 'i32', 'buffer', 'u64', 'u32'],
 } as const;
-/** Those that return a byte count or an offset. */
+/** The functions that return a byte count or an offset. */
 const LONG: ReadonlySet<string> = new Set([
   'readlinkat',
   'getxattr',
@@ -47,7 +47,7 @@ const LONG: ReadonlySet<string> = new Set([
 
 type Libc = Pick<HomeFileSystem, keyof typeof FUNCTIONS>;
 
-/** `folder`: where the file system is mounted. */
+/** Opens the file system that is mounted at `folder`. */
 export function openHomeFileSystem(folder: string): HomeFileSystem {
   const root = openSync(folder, 'r');
   return {
@@ -62,19 +62,23 @@ export function openHomeFileSystem(folder: string): HomeFileSystem {
         throw new FileError(-((error as NodeJS.ErrnoException).errno ?? -ERRNO.EIO));
       }
     },
-    // Neither Node nor a call from this thread can do it while others are answered.
+    // Syncs through an external program. Neither Node nor a call from this thread can do it while other requests are
+    // being answered.
     async syncAll() {
       try {
         await command('sync', ['-f', folder]);
       } catch {
-        // The program does not give the number of the error.
+        // The program does not report an errno.
         throw new FileError(ERRNO.EIO);
       }
     },
   };
 }
 
-/** Each function throws a FileError where C returns -1. Throws where this Node cannot call them. */
+/**
+ * Loads the libc functions. Each throws a FileError where C returns -1. Loading throws if this version of Node cannot
+ * call them.
+ */
 function loadLibc(): Libc {
   const ffi = loadFfi();
   const wanted = Object.entries(FUNCTIONS).map(([name, parameters]) => [
