@@ -1,4 +1,7 @@
-/** What a HorizontalPodAutoscaler decides, as values: the examples of Kubernetes' documentation, and its words. */
+/**
+ * Tests of the HorizontalPodAutoscaler's decisions as pure functions, with the examples from the Kubernetes
+ * documentation and Kubernetes' messages.
+ */
 import test from 'ava';
 
 import {
@@ -19,7 +22,7 @@ const NOW = Date.parse('2026-12-20T12:00:00Z');
 const at = (secondsAgo: number): string => new Date(NOW - secondsAgo * 1000).toISOString();
 
 interface PodState {
-  /** Of 200m and 100Mi requested; undefined: it has no number. */
+  /** The Pod's usage, against requests of 200m and 100Mi. Undefined if the Pod has no metric. */
   used?: number;
   ready?: boolean;
   phase?: string;
@@ -78,7 +81,7 @@ const conditionOf = ({ status }: Pick<Decision, 'status'>, type: string): string
 };
 const many = (count: number, state: PodState): PodState[] => Array.from({ length: count }, () => state);
 
-test('twice the target is twice the Pods; half of it is half; a tenth more or less is nothing', (t) => {
+test('an HPA doubles the Pods at twice the target, halves them at half the target, and ignores a deviation of 10%', (t) => {
   t.is(wanted(look(many(3, { used: 200 }))), 6);
   t.is(wanted(look(many(4, { used: 50 }), { memory: longAgo })), 2);
   for (const used of [91, 100, 110]) t.is(wanted(look(many(10, { used }))), undefined, `${used}m`);
@@ -87,7 +90,7 @@ test('twice the target is twice the Pods; half of it is half; a tenth more or le
 
 const longAgo: Memory = { recommendations: [{ atMs: NOW - 301_000, replicas: 9 }], changes: [] };
 
-test('the status and the Events say what was seen and done', (t) => {
+test("an HPA's status and Events report the measured metrics and the rescale", (t) => {
   const decision = look(many(1, { used: 500 }));
   t.like(decision.rescale, { from: 1, to: 4 });
   const done = concluded(decision, NOW);
@@ -119,19 +122,19 @@ test('the status and the Events say what was seen and done', (t) => {
   t.is(refused.status.desiredReplicas, 1);
 });
 
-test('Pods without a number count as idle on the way up, and as busy on the way down', (t) => {
+test('an HPA counts Pods without metrics as idle when scaling up and as busy when scaling down', (t) => {
   t.is(wanted(look([...many(2, { used: 300 }), {}])), 6);
   t.is(wanted(look([...many(2, { used: 140 }), {}])), undefined);
   t.is(wanted(look([...many(3, { used: 50 }), {}], { memory: longAgo })), undefined);
 });
 
-test('Pods that start do not drive it up by what their start takes', (t) => {
+test('an HPA does not scale up because of the CPU usage of Pods that are still starting', (t) => {
   const starting = { used: 900, ready: false, ageSeconds: 20 };
   t.is(wanted(look([...many(2, { used: 100 }), starting])), undefined);
   t.is(wanted(look([...many(2, { used: 200 }), ...many(2, { phase: 'Pending' })])), undefined);
 });
 
-test('no metrics: it says so, and nothing changes', (t) => {
+test('an HPA without metrics reports FailedGetResourceMetric and does not scale', (t) => {
   const decision = look(many(2, {}), { readings: [{ error: 'no metrics returned from resource metrics API' }] });
   t.is(wanted(decision), undefined);
   const why =
@@ -183,16 +186,16 @@ const words: [title: string, facts: Parameters<typeof look>[1], condition: strin
 ];
 
 for (const [title, facts, condition, what] of words)
-  test(`in Kubernetes' words: ${title}`, (t) => {
+  test(`an HPA condition has the same reason and message as in Kubernetes: ${title}`, (t) => {
     t.is(conditionOf(look([{ used: 100 }], facts), condition), what);
   });
 
-test('outside of its bounds it goes to them, whatever is measured', (t) => {
+test('an HPA scales a target outside minReplicas and maxReplicas to the nearest bound, whatever the metrics are', (t) => {
   t.is(wanted(look(many(5, { used: 900 }), { spec: { maxReplicas: 3 } })), 3);
   t.is(wanted(look(many(1, { used: 0 }), { spec: { minReplicas: 2 } })), 2);
 });
 
-test('of several metrics the largest number counts; one that fails keeps Pods from being taken away', (t) => {
+test('an HPA with several metrics uses the largest replica count, and does not scale down while one metric fails', (t) => {
   const requests: MetricSpec = {
     type: 'Pods',
     pods: { metric: { name: 'requests' }, target: { type: 'AverageValue', averageValue: '1k' } },
@@ -210,7 +213,7 @@ test('of several metrics the largest number counts; one that fails keeps Pods fr
   t.is(wanted(look(rising, { spec, readings: [readings(rising), failing] })), 8);
 });
 
-test('one value for all: brought to its target, or shared out', (t) => {
+test('an HPA scales on External and Object metrics with a target value or averageValue', (t) => {
   const queue = (target: object): MetricSpec[] => [
     {
       type: 'External',
@@ -233,7 +236,7 @@ test('one value for all: brought to its target, or shared out', (t) => {
   t.is(wanted(look(many(1, {}), { ...facts, spec: { metrics: [{ type: 'Object', object }] } })), 3);
 });
 
-test('one container of the Pods', (t) => {
+test('an HPA scales on the ContainerResource metric of a single container', (t) => {
   const source = { name: 'memory', container: 'c', target: { type: 'AverageValue', averageValue: '50Mi' } };
   const states = many(2, { used: 100 * 2 ** 20 * 1000 });
   const decision = look(states, { spec: { metrics: [{ type: 'ContainerResource', containerResource: source }] } });
@@ -243,7 +246,7 @@ test('one container of the Pods', (t) => {
 
 const BASE = { min: 1, max: 100, memory: NO_MEMORY, nowMs: NOW };
 
-test('the way down waits for five minutes of lower recommendations', (t) => {
+test('an HPA scales down only to the highest recommendation of the last five minutes', (t) => {
   const memory: Memory = {
     changes: [],
     recommendations: [
@@ -256,7 +259,7 @@ test('the way down waits for five minutes of lower recommendations', (t) => {
   t.is(held.able.reason, 'ScaleDownStabilized');
 });
 
-test("the documentation's policies: ten percent or four Pods a minute, whichever is more", (t) => {
+test('HPA scaleDown policies from the Kubernetes documentation remove 10% or four Pods a minute, whichever is more', (t) => {
   const policies = [
     { type: 'Pods', value: 4, periodSeconds: 60 },
     { type: 'Percent', value: 10, periodSeconds: 60 },
@@ -285,7 +288,7 @@ test("the documentation's policies: ten percent or four Pods a minute, whichever
   t.deepEqual(steps, [72, 64, 57, 51, 45, 40, 36, 32]);
 });
 
-test('policies: the smaller one, none at all, and a window on the way up', (t) => {
+test('HPA scaleUp honors selectPolicy Max, Min and Disabled, and the stabilization window', (t) => {
   const rules = {
     stabilizationWindowSeconds: 0,
     policies: [
@@ -306,7 +309,7 @@ test('policies: the smaller one, none at all, and a window on the way up', (t) =
   t.is(slow.able.reason, 'ScaleUpStabilized');
 });
 
-test('of a Deployment that runs in several clusters the Pods here stand for all', (t) => {
+test('an HPA scales a Deployment that runs in several clusters by the metrics of the local Pods', (t) => {
   const scale = { replicas: 6, present: 6, selector: 'app=web', everywhere: 3 };
   t.is(look([{ used: 200 }, { used: 200 }], { scale }).rescale?.to, 12);
   t.is(look([{ used: 100 }, { used: 100 }], { scale }).rescale, undefined);

@@ -1,4 +1,4 @@
-/** What a DaemonSet does on which node, as values. */
+/** Tests the DaemonSet planner as a pure function: which Pods it creates and deletes on which nodes. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { planDaemonSet, type DaemonSetFacts, type DaemonSetPlan } from '#actors/daemonset/daemon-sets.ts';
@@ -20,7 +20,7 @@ function daemonSet(spec: Partial<DaemonSetSpec> = {}, podSpec: Partial<PodSpec> 
   };
 }
 
-/** The revision that the plan itself wants for this template. */
+/** Returns the ControllerRevision that the planner would create for this template. */
 function revisionOf(set: DaemonSet, revision = 1): ControllerRevision {
   const { intents } = planDaemonSet({ daemonSet: set, pods: [], nodes: [], revisions: [], isTaken }, { nowMs: NOW_MS });
   const [intent] = intents;
@@ -51,7 +51,7 @@ function pod(
 const plan = (facts: Omit<DaemonSetFacts, 'isTaken'>): DaemonSetPlan =>
   planDaemonSet({ isTaken, ...facts }, { nowMs: NOW_MS });
 
-/** `-` a Pod that goes, `+` a node that gets one. */
+/** Formats a plan's intents: `-` marks a Pod to delete, and `+` a node that gets a Pod. */
 function steps({ intents }: DaemonSetPlan): string[] {
   return intents.flatMap((intent) => {
     if (intent.kind === 'deletePods') return intent.pods.map(({ metadata }) => `-${metadata.name}`);
@@ -60,7 +60,7 @@ function steps({ intents }: DaemonSetPlan): string[] {
   });
 }
 
-test('its Pod goes to the one node that it is for, whatever the template says of others, and stands its troubles', (t) => {
+test("a DaemonSet's Pod is pinned to its node regardless of the template's affinity, and tolerates node condition taints", (t) => {
   const terms = [{ matchExpressions: [{ key: 'disk', operator: 'Exists' }] }];
   const affinity = {
     nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: terms } },
@@ -94,7 +94,7 @@ test('its Pod goes to the one node that it is for, whatever the template says of
   );
 });
 
-test('a taint that keeps Pods away leaves those that are there; one that sends them away does not', (t) => {
+test('a NoSchedule taint keeps an existing DaemonSet Pod but prevents a new one, and a NoExecute taint removes the Pod', (t) => {
   const set = daemonSet();
   const revisions = [revisionOf(set)];
   const tainted = (effect: string): Node[] => [node('n0', [{ key: 'k', effect }])];
@@ -107,7 +107,7 @@ test('a taint that keeps Pods away leaves those that are there; one that sends t
   t.deepEqual(steps(plan({ daemonSet: set, revisions, nodes: tainted('PreferNoSchedule'), pods: [] })), ['+n0']);
 });
 
-test('Pods too many go, the oldest stays; one that waits for a node that is gone goes, too', (t) => {
+test('a DaemonSet deletes all but the oldest Pod on a node, and a pending Pod whose node no longer exists', (t) => {
   const set = daemonSet();
   const revisions = [revisionOf(set)];
   const twin = pod(set, 'n0', { age: 5 });
@@ -118,7 +118,7 @@ test('Pods too many go, the oldest stays; one that waits for a node that is gone
   t.deepEqual(steps(made), ['-gone-new', '-twin']);
 });
 
-test('a rollout: maxUnavailable in percent is rounded up, and what is not available anyway goes first', (t) => {
+test('a DaemonSet rollout rounds a maxUnavailable percentage up, and replaces unavailable Pods first', (t) => {
   const old = daemonSet({}, {}, 'old');
   const revise = (rollingUpdate: object): DaemonSet =>
     daemonSet({ updateStrategy: { type: 'RollingUpdate', rollingUpdate } });
@@ -137,7 +137,7 @@ test('a rollout: maxUnavailable in percent is rounded up, and what is not availa
   t.deepEqual(next({ maxUnavailable: 0, maxSurge: 1 }, surged(true)), ['-n0-old']);
 });
 
-test('an ended Pod is replaced after a wait that doubles; another template or a long life begins anew', (t) => {
+test('a DaemonSet doubles the backoff for an exited Pod, and resets it after a new template or a long run', (t) => {
   const set = daemonSet();
   const revisions = [revisionOf(set)];
   const at = (ends: number, age: number): DaemonSetPlan =>
@@ -160,7 +160,7 @@ test('an ended Pod is replaced after a wait that doubles; another template or a 
   t.deepEqual(earlier(plan({ daemonSet: set, revisions, nodes: nodes(1), pods: [old] })), [1]);
 });
 
-test('a name that is taken is on record before another one is tried', (t) => {
+test('a DaemonSet records a revision name collision in its status before it tries another name', (t) => {
   const set = daemonSet();
   const taken = revisionOf(set).metadata.name;
   const facts = { pods: [], nodes: nodes(1), revisions: [], isTaken: (name: string) => name === taken };
@@ -171,14 +171,14 @@ test('a name that is taken is on record before another one is tried', (t) => {
   t.deepEqual(steps(planDaemonSet({ ...facts, daemonSet: { ...set, status } }, { nowMs: NOW_MS })), ['createRevision']);
 });
 
-test('property: a rollout ends with a new Pod on every node, and never has fewer available ones than it may', (t) => {
+test('property: a DaemonSet rollout ends with a new Pod on every node and never exceeds maxUnavailable', (t) => {
   const old = daemonSet({}, {}, 'old');
   const revisions = [revisionOf(old, 1), revisionOf(daemonSet(), 2)];
   const strategy = fc.oneof(
     fc.record({ maxUnavailable: fc.integer({ min: 1, max: 4 }), maxSurge: fc.constant(0) }),
     fc.record({ maxUnavailable: fc.constant(0), maxSurge: fc.integer({ min: 1, max: 4 }) }),
   );
-  // Which Pods of those that may do so end or become ready in each round.
+  // Random choices that decide which Pods finish terminating or become ready in each round.
   const rounds = fc.infiniteStream(fc.boolean());
   const property = fc.property(fc.integer({ min: 1, max: 8 }), strategy, rounds, (count, rollingUpdate, chance) => {
     const set = daemonSet({ updateStrategy: { type: 'RollingUpdate', rollingUpdate } });

@@ -1,4 +1,4 @@
-/** Which transitions there are in the lives of objects, and which are impossible. */
+/** Tests which state transitions the lifecycles of objects allow and which are impossible. */
 import { deploymentMachine } from '#actors/deployment/life.ts';
 import { INDEX_STATES, jobMachine } from '#actors/job/life.ts';
 import test from 'ava';
@@ -14,7 +14,7 @@ import { ORDINAL_STATES, STATEFUL_SET_STATES } from '#actors/statefulset/life.ts
 import { ATTACHMENT_STATES } from '#actors/volume-attachment/plan.ts';
 import { CLAIM_STATES } from '#actors/volume-claim/life.ts';
 
-/** Each row: what may become of what, but never the other way round. */
+/** The irreversible transitions of each kind, as pairs of a source state and a target state. */
 const FOR_GOOD: readonly [string, AnyStateMachine | StateTable, ...(readonly [string, string])[]][] = [
   ['replica set', replicaSetMachine, ['scalingUp', 'deleting']],
   ['deployment', deploymentMachine, ['complete', 'deleting'], ['paused', 'deleting']],
@@ -40,7 +40,7 @@ const FOR_GOOD: readonly [string, AnyStateMachine | StateTable, ...(readonly [st
 for (const [kind, source, ...pairs] of FOR_GOOD) {
   const life = lifeOf(source);
   for (const [from, to] of pairs) {
-    test(`${kind}: ${from} may lead to ${to}, which never leads back`, (t) => {
+    test(`${kind}: the state ${to} can follow ${from}, but not the reverse`, (t) => {
       t.true(life.canFollow(from, to));
       t.false(life.canFollow(to, from));
     });
@@ -48,7 +48,7 @@ for (const [kind, source, ...pairs] of FOR_GOOD) {
 }
 
 for (const [kind, source] of FOR_GOOD) {
-  test(`${kind}: some way leads from the first state to each other one`, (t) => {
+  test(`${kind}: every state is reachable from the first state`, (t) => {
     const life = lifeOf(source);
     const [first = ''] = [...life.states.keys()];
     t.deepEqual(
@@ -58,7 +58,7 @@ for (const [kind, source] of FOR_GOOD) {
   });
 }
 
-test('in a table without `next`, any state may follow any other', (t) => {
+test('in a state table without `next`, any state may follow any other', (t) => {
   const { machine, states, canFollow } = lifeOf({ acting: { waitsFor: 'an answer' }, settled: { isSettled: true } });
   t.is(machine, undefined);
   t.deepEqual([...states.keys()], ['acting', 'settled']);

@@ -1,4 +1,4 @@
-/** What a Namespace needs while it is deleted, and what its conditions say. */
+/** Tests the planner for Namespace deletion and the conditions that it reports. */
 import test from 'ava';
 import { namespaceConditions, planNamespace } from '#actors/namespace/plan.ts';
 
@@ -16,12 +16,12 @@ for (const [state, metadata, spec, found] of [
   ['finalizing', deleted, held, { ...sweep, remaining: {} }],
   ['finalized', deleted, {}, undefined],
 ] as const) {
-  test(`a namespace is ${state}: ${JSON.stringify({ metadata, spec, found })}`, (t) => {
+  test(`planNamespace returns the state ${state} for ${JSON.stringify({ metadata, spec, found })}`, (t) => {
     t.is(planNamespace({ namespace: { metadata, spec } as never, sweep: found as never }, { nowMs: 0 }).state, state);
   });
 }
 
-test('the conditions of a namespace say why its content could not all be deleted or seen', (t) => {
+test("a Namespace's conditions report why its content could not all be deleted or discovered", (t) => {
   const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'x' } } as const;
   const found = { ...sweep, remaining: {}, failures: ['no'], undiscovered: ['a/v1'] };
   const conditions = namespaceConditions(namespace, found, 0) ?? [];

@@ -1,4 +1,4 @@
-/** The numbers: rollouts, rankings, statuses; by table and by property. */
+/** Table-driven and property tests of the planners' calculations: rollout sizes, Pod rankings and statuses. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { fenceposts, proportionalScale } from '#actors/deployment/sizes.ts';
@@ -69,7 +69,7 @@ const posts: [number, DeploymentStrategy, { maxSurge: number; maxUnavailable: nu
   [2, rolling(1, 5), { maxSurge: 1, maxUnavailable: 2 }],
 ];
 for (const [replicas, strategy, want] of posts) {
-  test(`fenceposts of ${replicas} with ${JSON.stringify(strategy.rollingUpdate ?? 'defaults')}`, (t) => {
+  test(`fenceposts resolves maxSurge and maxUnavailable for ${replicas} replicas with ${JSON.stringify(strategy.rollingUpdate ?? 'defaults')}`, (t) => {
     t.deepEqual(fenceposts(deployment(replicas, strategy)), want);
   });
 }
@@ -114,7 +114,7 @@ for (const [title, object, replicaSets, want] of steps) {
   test(`rollout: ${title}`, (t) => t.deepEqual(planDeployment({ deployment: object, replicaSets }).scale, want));
 }
 
-test('a change of size in the middle of a rollout is spread in proportion', (t) => {
+test('scaling a Deployment during a rollout resizes its ReplicaSets proportionally', (t) => {
   const sized = (image: string, replicas: number) =>
     set(image, replicas, replicas, {
       'deployment.kubernetes.io/desired-replicas': '10',
@@ -127,7 +127,7 @@ test('a change of size in the middle of a rollout is spread in proportion', (t) 
   ]);
 });
 
-test('the first ReplicaSet: named by the hash, selecting by it, revision 1', (t) => {
+test("a Deployment's first ReplicaSet has the template hash in its name and selector, and revision 1", (t) => {
   const made = planDeployment({ deployment: deployment(3), replicaSets: [] }).create;
   const hash = templateHash({
     metadata: { labels: { app: 'web' } },
@@ -144,7 +144,7 @@ test('the first ReplicaSet: named by the hash, selecting by it, revision 1', (t)
   );
 });
 
-test('old ReplicaSets beyond the history limit go, lowest revision first, and only empty ones', (t) => {
+test('a Deployment prunes only empty ReplicaSets beyond revisionHistoryLimit, lowest revision first', (t) => {
   const object = deployment(1);
   if (object.spec !== undefined) object.spec.revisionHistoryLimit = 1;
   const old = (image: string, revision: string, replicas = 0) =>
@@ -156,7 +156,7 @@ test('old ReplicaSets beyond the history limit go, lowest revision first, and on
   t.deepEqual(plan.prune, ['a', 'b']);
 });
 
-test('property: a rollout never goes below what must be available nor above the surge, and ends', (t) => {
+test('property: a Deployment rollout finishes and never exceeds maxUnavailable or maxSurge', (t) => {
   interface World {
     ready: Map<string, { ready: number; unready: number }>;
     sets: Map<string, ReplicaSet>;
@@ -287,10 +287,10 @@ const rankings: [string, Pod, Pod][] = [
   ['younger', pod('b', { age: 10 }), pod('a')],
 ];
 for (const [title, first, second] of rankings) {
-  test(`deleted first: ${title}`, (t) => t.is(rankForDeletion([second, first], NOW_MS)[0], first));
+  test(`rankForDeletion puts first: ${title}`, (t) => t.is(rankForDeletion([second, first], NOW_MS)[0], first));
 }
 
-test('of Pods alike, those crowded on a node go first', (t) => {
+test('among otherwise equal Pods, rankForDeletion puts those that share a node first', (t) => {
   const order = rankForDeletion([pod('a', { node: 'n1' }), pod('b', { node: 'n2' }), pod('c', { node: 'n2' })], NOW_MS);
   t.deepEqual(
     order.map(({ metadata }) => metadata.name),
@@ -298,7 +298,7 @@ test('of Pods alike, those crowded on a node go first', (t) => {
   );
 });
 
-test('a ReplicaSet counts active Pods, and those ready long enough as available', (t) => {
+test('a ReplicaSet counts only active Pods, and counts those ready for minReadySeconds as available', (t) => {
   const replicaSet: ReplicaSet = {
     metadata: { name: 'new', uid: 'new', generation: 4 },
     spec: { replicas: 3, minReadySeconds: 60, selector: { matchLabels: { app: 'web' } } },
@@ -322,7 +322,7 @@ test('a ReplicaSet counts active Pods, and those ready long enough as available'
   });
 });
 
-test('Progressing: the deadline runs from the last progress and then says so', (t) => {
+test("a Deployment's progress deadline counts from the last progress, and Progressing reports when it is exceeded", (t) => {
   const object = { ...deployment(2) };
   if (object.spec !== undefined) object.spec.progressDeadlineSeconds = 60;
   object.status = {
@@ -376,7 +376,7 @@ for (const [title, list, want] of tolerations) {
   test(`tolerated: ${title}`, (t) => t.is(toleratedMs(list as never, [taint], 1_234), want));
 }
 
-test('a node that never reported says so; then its Pods go, unless no node anywhere answers', (t) => {
+test('a node that never reported gets NodeStatusNeverUpdated conditions, then loses its Pods unless all nodes are unresponsive', (t) => {
   const input: NodeInput = {
     node: { metadata: { name: 'n1' }, spec: { taints: [taint, { ...taint, effect: 'NoSchedule' }] } },
     pods: ['a', 'b'].map((name) => pod(name, { conditions: [] })),
@@ -402,7 +402,7 @@ test('a node that never reported says so; then its Pods go, unless no node anywh
   t.like(alone, { state: 'suspended', intents: [] });
 });
 
-test('a node that lost its turn when no node was ready any more keeps its Pods', (t) => {
+test('a NotReady node that is due for eviction loses its NoExecute taint and keeps its Pods once no node is ready', (t) => {
   const conditions = [{ type: 'Ready', status: 'False' }];
   const taints = ['NoSchedule', 'NoExecute'].map((effect) => ({ key: 'node.kubernetes.io/not-ready', effect }));
   const input: NodeInput = {
@@ -419,7 +419,7 @@ test('a node that lost its turn when no node was ready any more keeps its Pods',
   t.like(plan.intents, [{ kind: 'writeTaints', taints: [{ effect: 'NoSchedule' }] }]);
 });
 
-test('a taint that a Pod tolerates for ever does not shorten its time under another', (t) => {
+test('a taint that a Pod tolerates forever does not shorten its tolerationSeconds for another taint', (t) => {
   const own = { key: 'dedicated', value: 'db', effect: 'NoExecute' };
   const tolerations = [
     { key: 'dedicated', operator: 'Exists' },
@@ -448,7 +448,7 @@ test('a taint that a Pod tolerates for ever does not shorten its time under anot
   t.is(plan.wakeAfterMs, 40_000);
 });
 
-test('Pods whose storage is whole elsewhere leave a silent node at once, and nobody has to say that it is dead', (t) => {
+test('Pods whose volumes are in sync elsewhere are evicted from an unresponsive node at once, without an out-of-service taint', (t) => {
   const taints = ['NoSchedule', 'NoExecute'].map((effect) => ({ key: 'node.kubernetes.io/unreachable', effect }));
   const given = { key: 'node.kubernetes.io/unreachable', effect: 'NoExecute', operator: 'Exists' };
   const tolerating = (name: string, tolerationSeconds: number): Pod => ({
@@ -490,14 +490,14 @@ const zones: [string, boolean[], ZoneState, number | undefined][] = [
   ['gone', [false, false, false, false], 'full', 10_000],
 ];
 for (const [title, isHealthy, state, intervalMs] of zones) {
-  test(`a zone: ${title}`, (t) => {
+  test(`a zone's state and eviction interval follow the health of its nodes: ${title}`, (t) => {
     const zone = zoneOf(isHealthy);
     t.is(zone.state, state);
     t.is(evictionIntervalMs(zone), intervalMs);
   });
 }
 
-test('a ReplicaSet tells of a failure for as long as something is to be done', (t) => {
+test('a ReplicaSet keeps its ReplicaFailure condition only while Pods remain to be created or deleted', (t) => {
   const failure = { reason: 'FailedCreate', message: 'exceeded quota' } as const;
   const failing = planReplicaSet({ replicaSet: set('new', 2), pods: [], nowMs: NOW_MS, failure }).status;
   t.like(findCondition(failing?.conditions, 'ReplicaFailure'), { status: 'True', ...failure });
@@ -507,7 +507,7 @@ test('a ReplicaSet tells of a failure for as long as something is to be done', (
   t.not(status, undefined, 'it is written');
 });
 
-test('a template that an earlier release stored is the same one', (t) => {
+test('a ReplicaSet template that an earlier release stored without `divisor` still matches its Deployment', (t) => {
   const limit = (more: object) => ({
     name: 'c',
     image: 'new',
@@ -523,7 +523,7 @@ test('a template that an earlier release stored is the same one', (t) => {
   t.is(plan.create, undefined);
 });
 
-test('of ReplicaSets that differ in empty fields alone the newest revision stays the new one', (t) => {
+test('among ReplicaSets that differ only in empty fields, the highest revision remains the current one', (t) => {
   const named = (name: string, replicas: number, revision: string, more: object) => {
     const one = set('new', replicas, replicas, { [REVISION_ANNOTATION]: revision });
     const { metadata, spec } = one;
@@ -539,7 +539,7 @@ test('of ReplicaSets that differ in empty fields alone the newest revision stays
   t.deepEqual([plan.create, plan.scale], [undefined, []]);
 });
 
-test('revisions past 2^53 are counted exactly', (t) => {
+test('Deployment revisions above 2^53 are incremented exactly', (t) => {
   const old = set('old', 1, 1, { [REVISION_ANNOTATION]: '3546343826724305833' });
   const plan = planDeployment({ deployment: deployment(1), replicaSets: [old] });
   t.is(plan.create?.metadata.annotations?.[REVISION_ANNOTATION], '3546343826724305834');

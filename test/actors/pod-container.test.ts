@@ -1,6 +1,6 @@
 /**
- * The machines of the kubelet: for every event an observation can follow, the machine and derive() name the same
- * state, so that a node that was killed between any two events goes on where it was.
+ * Tests the kubelet's state machines. After every observable event, the machine and derive() must agree on the state,
+ * so that a node killed between any two events resumes where it was.
  */
 import test from 'ava';
 import { transition, type AnyMachineSnapshot, type AnyStateMachine } from 'xstate';
@@ -42,7 +42,7 @@ const exited = (attempt: number, exitCode: number, ranMs = 1): ContainerObservat
   finishedAtMs: 1000 + ranMs,
 });
 
-/** Runs events from the first activation; the last state and every intent. */
+/** Runs the events from the initial state, and returns the final state and all intents. */
 function live(
   policy: RestartPolicy,
   events: ContainerEvent[],
@@ -57,7 +57,9 @@ function live(
   return { state, intents };
 }
 
-/** `attempts` whole lives that end with this code, and what comes between them. */
+/**
+ * Returns the events of `attempts` container runs that each exit with `exitCode`, including the restarts between them.
+ */
 function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerEvent[] {
   const events: ContainerEvent[] = [{ type: 'START' }];
   for (let i = 0; i < attempts; i += 1) {
@@ -69,7 +71,7 @@ function crashes(attempts: number, exitCode: number, ranMs = 1): ContainerEvent[
 
 for (const policy of policies) {
   for (const exitCode of [0, 1]) {
-    test(`container: derive agrees with every step of a life under ${policy} that ends with ${exitCode}`, (t) => {
+    test(`container: deriveContainer agrees with the machine at every step under ${policy} with exit code ${exitCode}`, (t) => {
       const lives = mayRestart({ restartPolicy: policy }, exitCode) ? 8 : 1;
       for (let attempt = 0; attempt < lives; attempt += 1) {
         const ended = live(policy, crashes(attempt + 1, exitCode)).state;
@@ -88,7 +90,7 @@ for (const policy of policies) {
   }
 }
 
-test('container: the first restart is at once, the next after 10 s, doubling to 5 min', (t) => {
+test('container: the first restart is immediate, and the backoff then doubles from 10 s to 5 min', (t) => {
   const { intents } = live('Always', crashes(8, 1));
   const waits = intents
     .filter((i) => (i as { kind: string }).kind === 'timer')
@@ -96,7 +98,7 @@ test('container: the first restart is at once, the next after 10 s, doubling to 
   t.deepEqual(waits, [0, 10_000, 20_000, 40_000, 80_000, 160_000, BACKOFF_MAX_MS, BACKOFF_MAX_MS]);
 });
 
-test('container: after ten minutes of running the past is forgotten', (t) => {
+test('container: the restart backoff resets after ten minutes of running', (t) => {
   const { state } = live('Always', [
     ...crashes(5, 1),
     { type: 'TIMER.backoff' },
@@ -107,7 +109,7 @@ test('container: after ten minutes of running the past is forgotten', (t) => {
   t.deepEqual(deriveContainer(spec('Always'), exited(5, 1, BACKOFF_RESET_MS)), state);
 });
 
-test('container: an image that cannot be had is tried again as the same attempt', (t) => {
+test('container: a failed image pull is retried with backoff without counting as a restart', (t) => {
   const failed: ContainerEvent = { type: 'FAILED', reason: 'ErrImagePull', message: 'no' };
   const { state, intents } = live('Never', [{ type: 'START' }, failed, { type: 'TIMER.backoff' }, failed]);
   t.like(state, { value: 'failing', context: { attempt: 0, reason: 'ErrImagePull' } });
@@ -119,7 +121,7 @@ test('container: an image that cannot be had is tried again as the same attempt'
   ]);
 });
 
-test('container: STOP ends every state, and nothing runs after it', (t) => {
+test('container: STOP leads from every state to done, and nothing restarts afterwards', (t) => {
   const restful = ['waiting', 'backoff', 'failing'];
   for (const value of ['waiting', 'creating', 'running', 'killing', 'backoff', 'failing', 'stopping', 'done']) {
     const base = deriveContainer(spec('Always'), running(2));
@@ -168,7 +170,7 @@ const podRows: [from: PodObservation, event: PodEvent, then: PodObservation][] =
 
 for (const [from, event, then] of podRows) {
   const begun = derivePod(from);
-  test(`pod: ${begun.value} on ${event.type} is where derive starts, with the same intents`, (t) => {
+  test(`pod: ${event.type} in the state ${begun.value} gives the same state and intents as derivePod`, (t) => {
     const { state, intents } = podStepper.step(begun, event);
     const derived = derivePod(then);
     t.is(state.value, derived.value);
@@ -177,7 +179,7 @@ for (const [from, event, then] of podRows) {
   });
 }
 
-test('pod: a preparation that fails is repeated ever later, and derive begins it at once', (t) => {
+test('pod: a failed preparation is retried with a growing backoff, and derivePod starts it immediately', (t) => {
   let state = derivePod(nothing);
   const delays: number[] = [];
   for (let i = 0; i < 9; i += 1) {
@@ -190,7 +192,7 @@ test('pod: a preparation that fails is repeated ever later, and derive begins it
   t.deepEqual(delays, [1000, 2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 60_000]);
 });
 
-test('pod: once terminating, no event leads back', (t) => {
+test('pod: no event leads out of termination back to an earlier state', (t) => {
   const events: PodEvent['type'][] = [
     'PREPARED',
     'FAILED',
@@ -213,7 +215,7 @@ test('pod: once terminating, no event leads back', (t) => {
 
 type AnyStepper = Stepper<object, { type: string }, Intent>;
 
-test('a step is what the library itself makes of the state and the event', (t) => {
+test("the Pod and container steppers return the same result as xstate's own transition function", (t) => {
   const events = [
     ...['START', 'STARTED', 'EXITED', 'FAILED', 'CHANGED', 'UNHEALTHY', 'STOP', 'TIMER.backoff'],
     ...[

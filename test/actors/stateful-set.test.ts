@@ -1,4 +1,7 @@
-/** What a StatefulSet does next, as values; and a property: whatever its Pods do, their order holds, and it gets there. */
+/**
+ * Tests the StatefulSet planner as a pure function. A property test checks that it keeps the Pod order and converges,
+ * whatever the Pods do.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import type { StatefulSetPlan } from '#actors/statefulset/facts.ts';
@@ -20,7 +23,7 @@ function setOf(spec: Partial<StatefulSetSpec> = {}): StatefulSet {
   };
 }
 
-/** A cluster of values: what is planned is done at once. */
+/** An in-memory cluster model that applies every plan immediately. */
 class World {
   set: StatefulSet;
   pods: Pod[] = [];
@@ -36,7 +39,9 @@ class World {
     return planStatefulSet({ set, pods, revisions, isTaken, claimOf: () => undefined }, { nowMs: NOW_MS });
   }
 
-  /** What was done with Pods: `+db-0`, `-db-2`; nothing when it only waits. */
+  /**
+   * Applies one plan and returns its Pod changes, such as `+db-0` or `-db-2`. Returns undefined if the plan only waits.
+   */
   step(): string[] | undefined {
     const { intents, status } = this.plan();
     const done: string[] = [];
@@ -72,7 +77,7 @@ class World {
     throw new Error('it never comes to rest');
   }
 
-  /** The kubelet's part: ready, not ready, or gone. */
+  /** Acts as the kubelet: removes terminating Pods and marks the others ready or not ready. */
   all(isReady: boolean, ordinals?: readonly number[]): void {
     this.pods = this.pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     for (const pod of this.pods) {
@@ -99,14 +104,14 @@ function grown(spec: Partial<StatefulSetSpec> = {}): World {
   return world;
 }
 
-test('only names with an ordinal as it is written are of the set', (t) => {
+test("ordinalOf accepts only Pod names made of the StatefulSet's name and a canonical ordinal", (t) => {
   const ordinals = ['db-0', 'db-12', 'db-01', 'db-', 'db-x', 'other-1', 'db-1-2'].map((name) =>
     ordinalOf(setOf(), { metadata: { name } } as Pod),
   );
   t.deepEqual(ordinals, [0, 12, undefined, undefined, undefined, undefined, undefined]);
 });
 
-test('scaling down waits for those before it, but not for the one that is unwell itself', (t) => {
+test('a StatefulSet scaling down waits for lower ordinals to be available, but not for the Pod that it deletes', (t) => {
   const world = grown();
   world.change({ replicas: 1 });
   world.all(false, [2]);
@@ -118,7 +123,7 @@ test('scaling down waits for those before it, but not for the one that is unwell
   t.deepEqual(world.run(), ['-db-1']);
 });
 
-test('an update in parallel replaces first what is unwell anyway', (t) => {
+test('a Parallel StatefulSet update replaces unready Pods first', (t) => {
   const world = grown({ podManagementPolicy: 'Parallel' });
   world.all(false, [0]);
   world.change({ template: template('two') });
@@ -129,14 +134,14 @@ test('an update in parallel replaces first what is unwell anyway', (t) => {
   t.deepEqual(world.run(), ['-db-2']);
 });
 
-test('a size beyond all measure is worked on in lots', (t) => {
+test('a StatefulSet with a huge replica count creates Pods in batches of 500', (t) => {
   const world = new World(setOf({ replicas: 2_147_483_647, podManagementPolicy: 'Parallel' }));
   world.step();
   world.step();
   t.is(world.step()?.length, 500);
 });
 
-test('whatever its Pods do, OrderedReady makes one at a time after healthy ones, and gets there', (t) => {
+test('property: an OrderedReady StatefulSet creates one Pod at a time after healthy predecessors, and converges', (t) => {
   const event = fc.record({
     what: fc.constantFrom('ready', 'unready', 'scale', 'image', 'failed'),
     value: fc.integer({ min: 0, max: 4 }),
@@ -176,7 +181,7 @@ test('whatever its Pods do, OrderedReady makes one at a time after healthy ones,
   t.pass();
 });
 
-test('who owns a claim follows the policy; one that is controlled by another is left alone', (t) => {
+test("claimOwners follows the StatefulSet's retention policy, and leaves a claim with another controller unchanged", (t) => {
   const pod: Pod = { metadata: { name: 'db-2', uid: 'p' } };
   const set = (whenScaled: string, whenDeleted: string) =>
     setOf({ persistentVolumeClaimRetentionPolicy: { whenScaled, whenDeleted } });
@@ -196,7 +201,7 @@ test('who owns a claim follows the policy; one that is controlled by another is 
   t.is(owners(set('Delete', 'Delete'), true, { kind: 'Backup', uid: 'b', name: 'b' }), undefined);
 });
 
-test('the history of a template: new, known, newest again, and its name taken', (t) => {
+test('planRevisions handles a new template, a known template, a rollback and a name collision', (t) => {
   const owner = { ...setOf(), apiVersion: 'apps/v1', kind: 'StatefulSet' };
   const hashLabel = 'controller.kubernetes.io/hash';
   const plan = (image: string, revisions: ControllerRevision[], taken: string[] = [], collisionCount?: number) =>

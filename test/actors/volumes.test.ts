@@ -1,4 +1,7 @@
-/** What claims and volumes need, as values: the cases that a healthy cluster seldom has. */
+/**
+ * Tests the planners of PersistentVolumeClaims and PersistentVolumes as pure functions, for cases that are rare in a
+ * healthy cluster.
+ */
 import test from 'ava';
 import { planVolume, RECLAIM_AFTER_MS } from '#actors/persistent-volume/plan.ts';
 import { planClaim, type ClaimFacts } from '#actors/volume-claim/volume-claims.ts';
@@ -55,7 +58,7 @@ for (const [name, facts, state, intent] of [
   });
 }
 
-test('volume: data goes only some time after the claim, and not when the claim is there after all', (t) => {
+test('planVolume deletes a Released volume only after a delay, and rebinds it if its claim turns out to exist', (t) => {
   const status = { phase: 'Released', lastPhaseTransitionTime: '2026-01-01T00:00:00Z' };
   const volume = volumeOf('u1', { status });
   const releasedMs = Date.parse(status.lastPhaseTransitionTime);
@@ -66,7 +69,7 @@ test('volume: data goes only some time after the claim, and not when the claim i
   t.like(back, { intents: [], status: { phase: 'Bound' } });
 });
 
-test('volume: what nobody in the cluster made is not emptied, and says so', (t) => {
+test('planVolume marks a Released volume that no provisioner created as Failed instead of deleting its data', (t) => {
   const { csi: _csi, ...spec } = volumeOf('u1').spec ?? {};
   const volume = volumeOf('u1', { spec: { ...spec, hostPath: { path: '/x' } }, status: { phase: 'Released' } });
   const plan = planVolume({ volume, claim: undefined, isNodeGone: false }, { nowMs: 0 });

@@ -1,4 +1,4 @@
-/** What a host does when an object is where its life cannot have led it. */
+/** Tests how the actor host handles an object that reaches a state its lifecycle does not allow. */
 import { INDEX_STATES, jobMachine } from '#actors/job/life.ts';
 import test from 'ava';
 import type { Plan } from '#actors/plan.ts';
@@ -9,7 +9,7 @@ import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { settle } from '#test/support/virtual.ts';
 
-test('an impossible transition is reported with the object, both states and the event; the controller goes on', async (t) => {
+test('the actor host reports an impossible transition with the object, both states and the event, and keeps running', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const log = createSimLog(clock);
@@ -48,7 +48,7 @@ test('an impossible transition is reported with the object, both states and the 
     reported({ kind: 'Job', key: 'default/sum', part: 0, from: 'succeeded', to: 'running', event }),
   );
   await see('idle');
-  // Another Job of this name has a life of its own.
+  // A new Job with the same name starts a new lifecycle.
   host.ended('default/sum');
   t.deepEqual(await see('running'), []);
   host.stop();

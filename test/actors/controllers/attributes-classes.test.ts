@@ -2,7 +2,7 @@ import test from 'ava';
 import { ATTRIBUTES_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
-test('a deleted VolumeAttributesClass stays while a claim names it', async (t) => {
+test('a deleted VolumeAttributesClass remains while a PersistentVolumeClaim refers to it', async (t) => {
   const { admin, run, pass, controllers } = await controlPlane();
   controllers.start(1);
   const names = async () => (await run(admin.list(ATTRIBUTES_CLASSES))).items.map(({ metadata }) => metadata?.name);

@@ -42,7 +42,7 @@ const autoscaler = (name: string, metrics?: object[]): KubeObject =>
   }) as KubeObject;
 
 interface Stage extends ControlPlane {
-  /** Of all Pods together, in thousandths of a processor; undefined: nobody measures. */
+  /** `milli` is the CPU usage of all Pods together in millicores, or undefined if there are no metrics. */
   load: { milli: number | undefined; asked: number };
   replicas: () => Promise<number>;
   status: (name?: string) => Promise<HorizontalPodAutoscaler['status']>;
@@ -80,7 +80,7 @@ async function stage(readApi?: (group: string, version: string, path: string) =>
   };
 }
 
-test('load that rises brings Pods within a minute; when it falls they go after five', async (t) => {
+test('an HPA adds Pods within a minute of rising load, and removes them five minutes after the load falls', async (t) => {
   const { admin, pass, load, replicas, status, events } = await stage();
   await admin.create(DEPLOYMENTS, web(1), AT);
   await pass(MINUTE_MS);
@@ -104,7 +104,7 @@ test('load that rises brings Pods within a minute; when it falls they go after f
   t.is(told.at(-1), 'New size: 2; reason: All metrics below target');
 });
 
-test('without metrics it says so, leaves the Pods alone and looks again every 15 seconds, not more', async (t) => {
+test('an HPA without metrics reports that in its status, keeps the Pods and polls only every 15 seconds', async (t) => {
   const { admin, pass, load, replicas, status } = await stage();
   load.milli = undefined;
   await admin.create(DEPLOYMENTS, web(3), AT);
@@ -124,7 +124,7 @@ test('without metrics it says so, leaves the Pods alone and looks again every 15
   t.is(await revision(), before.revision, 'the same is not written again');
 });
 
-test('two autoscalers of one Deployment stop each other, until one is gone', async (t) => {
+test('two HPAs for one Deployment report AmbiguousSelector until one is deleted', async (t) => {
   const { admin, pass, status } = await stage();
   await admin.create(DEPLOYMENTS, web(1), AT);
   for (const name of ['one', 'two']) await admin.create(AUTOSCALERS, autoscaler(name), AT);
@@ -137,7 +137,7 @@ test('two autoscalers of one Deployment stop each other, until one is gone', asy
   t.is(await reason(), 'ValidMetricFound');
 });
 
-test('metrics of other API servers: asked by their paths; who serves none is named', async (t) => {
+test('an HPA reads external and custom metrics from their API paths, and names a metrics API that is not registered', async (t) => {
   const asked: string[] = [];
   const { admin, pass, replicas, status } = await stage((group, version, path) => {
     asked.push(`${group}/${version}${path}`);
@@ -167,7 +167,7 @@ test('metrics of other API servers: asked by their paths; who serves none is nam
   );
 });
 
-test('without an adapter, Pods, Object and External metrics come from the metrics history', async (t) => {
+test('without a metrics adapter, an HPA reads Pods, Object and External metrics from the metrics history', async (t) => {
   const holder: { own?: OwnMetricApis } = {};
   const { admin, clock, registry, pass, replicas, status } = await stage((group, version, path) =>
     Promise.resolve(holder.own?.readPath(`/apis/${group}/${version}${path}`)),
@@ -230,7 +230,7 @@ const JOBS = {
   external: { metric: { name: 'jobs' }, target: { type: 'AverageValue', averageValue: '20' } },
 };
 
-test('who scales by hand while the metrics are read has the last word', async (t) => {
+test('an HPA does not overwrite a manual scale that happens while it reads the metrics', async (t) => {
   const meanwhile: { scale?: () => Promise<unknown> } = {};
   const { admin, pass, replicas } = await stage(async () => {
     const { scale } = meanwhile;
@@ -245,7 +245,7 @@ test('who scales by hand while the metrics are read has the last word', async (t
   t.is(await replicas(), 0);
 });
 
-test('an autoscaler that is deleted while it looks is no rival of the next one', async (t) => {
+test('an HPA that is deleted during its reconcile does not cause AmbiguousSelector for the next HPA', async (t) => {
   const meanwhile: { remove?: () => Promise<unknown> } = {};
   const { admin, clock, pass, status } = await stage(async () => {
     const { remove } = meanwhile;
@@ -266,7 +266,7 @@ test('an autoscaler that is deleted while it looks is no rival of the next one',
   t.is(active?.reason, 'ValidMetricFound');
 });
 
-test('a node that leads again after a while takes no Pods away at once', async (t) => {
+test('an HPA does not scale down immediately when a former leader becomes leader again', async (t) => {
   const { admin, controllers, replica, pass, load, replicas } = await stage();
   load.milli = 600;
   await admin.create(DEPLOYMENTS, web(6), AT);
@@ -281,7 +281,7 @@ test('a node that leads again after a while takes no Pods away at once', async (
   t.is(await replicas(), 6);
 });
 
-test('one that is deleted while it looks is no rival of its successor', async (t) => {
+test('an HPA that is deleted while it waits for slow metrics does not cause AmbiguousSelector for its successor', async (t) => {
   const held: (() => void)[] = [];
   let isSlow = true;
   const answer = { items: [{ value: '20' }] };

@@ -1,4 +1,4 @@
-/** What PodDisruptionBudgets say that they allow, as `kubectl get pdb` shows it. */
+/** Tests the status of PodDisruptionBudgets, which `kubectl get pdb` shows. */
 import test from 'ava';
 import { findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
@@ -28,7 +28,7 @@ async function cluster(budget: PodDisruptionBudget['spec']) {
   await pass(3000);
   const seen = async (): Promise<PodDisruptionBudget> =>
     await run(admin.get<PodDisruptionBudget & KubeObject>(DISRUPTION_BUDGETS, 'web', { namespace }));
-  /** How often any budget was looked at. */
+  /** Returns how many times any PodDisruptionBudget was queued for a reconcile. */
   const looks = (): number => metrics.counter('workqueue_adds_total', '', ['name']).value({ name: 'disruption' });
   return { ...plane, seen, looks };
 }
@@ -48,7 +48,7 @@ for (const [name, budget, expected] of [
   ['no number at all', { selector }, counts(0, 3, 0, 0)],
   ['nobody', { selector: { matchLabels: { app: 'x' } }, minAvailable: 0 }, counts(0, 0, 0, 0)],
 ] as const) {
-  test(`a budget of ${name} says so`, async (t) => {
+  test(`a PodDisruptionBudget reports the Pod counts and allowed disruptions in its status: ${name}`, async (t) => {
     const { seen } = await cluster(budget);
     const { status } = await seen();
     t.like(status, { ...expected, observedGeneration: 1 });
@@ -62,16 +62,16 @@ for (const [name, budget, expected] of [
   });
 }
 
-test('a budget follows its Pods, and what scales them', async (t) => {
+test("a PodDisruptionBudget's status is updated when the Deployment of its Pods is scaled", async (t) => {
   const { seen, admin, run, pass, kubelet } = await cluster({ selector, maxUnavailable: 1 });
   t.like((await seen()).status, counts(3, 3, 2, 1));
-  kubelet.accepts = () => false; // New ones never become ready.
+  kubelet.accepts = () => false; // New Pods never become ready.
   await run(admin.patch(DEPLOYMENTS, 'web', { type: 'merge', body: { spec: { replicas: 4 } } }, { namespace }));
   await pass(1000);
   t.like((await seen()).status, counts(4, 3, 3, 0));
 });
 
-test('a budget is not counted anew for Pods that are not its own, nor for what it does not count', async (t) => {
+test('a PodDisruptionBudget is not reconciled for Pods it does not select, or for changes that do not affect its counts', async (t) => {
   const { admin, run, pass, looks } = await cluster({ selector, maxUnavailable: 1 });
   const before = looks();
   const other = { matchLabels: { app: 'other' } };
@@ -82,11 +82,11 @@ test('a budget is not counted anew for Pods that are not its own, nor for what i
   const body = { status: { message: 'something that nobody counts' } };
   await run(admin.patch(PODS, pod?.metadata.name ?? '', { type: 'merge', body }, { namespace, subresource: 'status' }));
   await pass(3000);
-  // The Deployment and its ReplicaSet are new, and might have been those of its Pods.
+  // The new Deployment and its ReplicaSet may each cause a reconcile, because they could own the budget's Pods.
   t.true(looks() - before <= 2, `${looks() - before} looks`);
 });
 
-test('a Pod that nobody scales is told where the number is asked for', async (t) => {
+test('a PodDisruptionBudget with maxUnavailable emits an UnmanagedPods Event for a Pod without a controller', async (t) => {
   const { seen, admin, run, pass } = await cluster({ selector, maxUnavailable: 1 });
   const alone = { metadata: { name: 'alone', namespace, labels: { app: 'web' } }, spec: { ...spec, nodeName: 'n1' } };
   await run(admin.create(PODS, alone as Pod));
@@ -96,7 +96,7 @@ test('a Pod that nobody scales is told where the number is asked for', async (t)
   t.regex(events.find(({ reason }) => reason === 'UnmanagedPods')?.message ?? '', /alone/);
 });
 
-test('who is said to be on its way out is remembered for as long as that may take', async (t) => {
+test('a PodDisruptionBudget keeps an existing Pod in disruptedPods until a timeout, and drops a missing Pod at once', async (t) => {
   const { seen, admin, run, pass } = await cluster({ selector, maxUnavailable: 1 });
   const [pod] = (await run(admin.list<Pod>(PODS, { namespace }))).items;
   const name = pod?.metadata.name ?? '';
@@ -109,7 +109,7 @@ test('who is said to be on its way out is remembered for as long as that may tak
   t.is((await seen()).status?.disruptedPods, undefined);
 });
 
-test('a Pod that was said to go and is still there after a while is said to stay', async (t) => {
+test('a stale DisruptionTarget condition is set to False on a Pod that was never deleted', async (t) => {
   const { admin, run, pass, clock } = await cluster({ selector, maxUnavailable: 1 });
   const podsNow = async () => (await run(admin.list<Pod>(PODS, { namespace }))).items;
   const [first, second] = await podsNow();
@@ -134,7 +134,7 @@ test('a Pod that was said to go and is still there after a while is said to stay
   t.deepEqual(await told(), ['False', 'True', undefined]);
 });
 
-test('Pods of a custom resource that can be scaled are as many as that says', async (t) => {
+test('a PodDisruptionBudget takes the expected Pod count from the scale subresource of a custom resource', async (t) => {
   const { seen, admin, run, pass, registry } = await cluster({
     selector: { matchLabels: { app: 'own' } },
     maxUnavailable: 1,

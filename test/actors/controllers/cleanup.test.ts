@@ -65,7 +65,7 @@ const configMap = (name: string, owners: KubeObject[], extra: object = {}): Conf
   },
 });
 
-test('background: what a deleted Deployment owned goes after it, level by level', async (t) => {
+test('background deletion of a Deployment deletes its ReplicaSet and then its Pods', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment()));
   await plane.pass(3_000);
@@ -76,7 +76,7 @@ test('background: what a deleted Deployment owned goes after it, level by level'
   t.is(await count(plane, PODS), 0);
 });
 
-test('foreground: the owner waits until its dependents are gone', async (t) => {
+test('foreground deletion keeps a Deployment until its ReplicaSet and Pods are deleted', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment()));
   await plane.pass(3_000);
@@ -99,7 +99,7 @@ test('foreground: the owner waits until its dependents are gone', async (t) => {
   t.is(await count(plane, DEPLOYMENTS), 0);
 });
 
-test('orphan: the ReplicaSet stays and belongs to nobody', async (t) => {
+test('orphan deletion of a Deployment keeps its ReplicaSet and removes the owner reference', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment()));
   await plane.pass(3_000);
@@ -111,7 +111,7 @@ test('orphan: the ReplicaSet stays and belongs to nobody', async (t) => {
   t.is(await count(plane, PODS), 2);
 });
 
-test('orphan: dependents that were made in the same moment stay, too', async (t) => {
+test('orphan deletion also keeps dependents that were created at the same moment', async (t) => {
   const plane = await running();
   const owner = await plane.run(plane.admin.create(CONFIG_MAPS, configMap('owner', [])));
   const many = 400;
@@ -127,7 +127,7 @@ test('orphan: dependents that were made in the same moment stay, too', async (t)
   t.is(await count(plane, SECRETS), many);
 });
 
-test('an object with a living and a dead owner keeps the living one; cycles do not block; a wrong uid is no owner', async (t) => {
+test('the garbage collector keeps an object with one existing owner, is not blocked by cycles, and treats a wrong uid as a missing owner', async (t) => {
   const plane = await running();
   const make = (map: ConfigMap) => plane.run(plane.admin.create(CONFIG_MAPS, map));
   const one = await make(configMap('one', []));
@@ -157,7 +157,7 @@ test('an object with a living and a dead owner keeps the living one; cycles do n
   t.deepEqual(new Set(left), new Set(['both', 'one']));
 });
 
-test('an owner in another namespace is no owner: the dependent goes, and an event says why', async (t) => {
+test('the garbage collector deletes a dependent whose owner is in another namespace, and emits an Event with the reason', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(NAMESPACES, namespaceOf('shop')));
   const owner = await plane.run(plane.admin.create(CONFIG_MAPS, configMap('owner', [])));
@@ -185,7 +185,7 @@ test('an owner in another namespace is no owner: the dependent goes, and an even
   await plane.run(plane.admin.get(CONFIG_MAPS, 'owner', { namespace: 'default' }));
 });
 
-test('an owner named with the right uid and another name or kind is no owner', async (t) => {
+test('the garbage collector deletes a dependent whose owner reference has the right uid but a wrong name or kind', async (t) => {
   const plane = await running();
   const owner = await plane.run(plane.admin.create(CONFIG_MAPS, configMap('owner', [])));
   const renamed = { metadata: { name: 'another', uid: owner.metadata?.uid ?? '' } };
@@ -194,14 +194,14 @@ test('an owner named with the right uid and another name or kind is no owner', a
   await plane.run(plane.admin.create(CONFIG_MAPS, configMap('unserved', [owner], { kind: 'Gadget' })));
   await plane.pass(5_000);
   const left = (await plane.run(plane.admin.list(CONFIG_MAPS, { namespace: 'default' }))).items;
-  // Of a kind that nobody serves nobody can say that it is gone.
+  // The dependent of an unserved kind remains, because the collector cannot check whether its owner exists.
   t.deepEqual(
     left.map(({ metadata }) => metadata?.name),
     ['owner', 'unserved'],
   );
 });
 
-test('of kinds that only the garbage collector reads no more than metadata is held', async (t) => {
+test('informers cache only the metadata of kinds that only the garbage collector reads', async (t) => {
   const plane = await controlPlane();
   const informers = createInformers({ ...plane, client: plane.admin, random: createSimRandom(createPrng(5)) });
   informers.start();
@@ -216,7 +216,7 @@ test('of kinds that only the garbage collector reads no more than metadata is he
   informers.stop();
 });
 
-test('a deleted namespace is emptied and removed; what holds it is named', async (t) => {
+test('a deleted Namespace is emptied and removed, and its conditions name the content that delays this', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(NAMESPACES, namespaceOf('shop')));
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('shop', 3)));
@@ -266,7 +266,7 @@ test('a deleted namespace is emptied and removed; what holds it is named', async
   await t.throwsAsync(plane.run(plane.admin.get(NAMESPACES, 'shop')), { message: /not found/ });
 });
 
-test('what serves the Pods of a deleted namespace stays until the last of them has gone, and nobody makes new ones', async (t) => {
+test('a deleted Namespace keeps its NetworkPolicies until its last Pod is removed, and no new Pods are created in it', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(NAMESPACES, namespaceOf('shop')));
   const web = deployment('shop', 3);
@@ -276,7 +276,7 @@ test('what serves the Pods of a deleted namespace stays until the last of them h
   const closed = { metadata: { name: 'closed', namespace: 'shop' }, spec: { podSelector: {} } };
   await plane.run(plane.admin.create(policies, closed as KubeObject));
   await plane.pass(3_000);
-  // They take their time to end.
+  // The Pods take a long time to terminate.
   plane.kubelet.readyAfterMs = 20_000;
   const before = plane.replica.counts.proposed;
   await plane.run(plane.admin.delete(NAMESPACES, 'shop'));
@@ -294,7 +294,7 @@ test('what serves the Pods of a deleted namespace stays until the last of them h
   await t.throwsAsync(plane.run(plane.admin.get(NAMESPACES, 'shop')), { message: /not found/ });
 });
 
-test('an empty namespace goes within a second', async (t) => {
+test('a deleted empty Namespace is removed within a second', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(NAMESPACES, namespaceOf('empty')));
   await plane.pass(1_000);
@@ -315,7 +315,7 @@ test('deleting a Namespace removes the images loaded for it, and keeps those of 
   t.deepEqual(await plane.run(readLoadedImages(plane.admin)), kept);
 });
 
-/** An API server of somebody else; only its gauges can be deleted all at once. */
+/** A fake aggregated API server. Only its `gauges` resource supports deletecollection. */
 function otherServer() {
   const other = { isUp: false, held: ['gauges/shop/a', 'gauges/shop/b', 'gauges/default/a', 'dials/shop/a'] };
   const verbs = ['get', 'list', 'delete'];
@@ -341,7 +341,7 @@ function otherServer() {
   };
 }
 
-test('what another API server has in a deleted namespace goes, too; as long as it does not answer the namespace says so', async (t) => {
+test('deleting a Namespace also deletes its objects in an aggregated API server, and reports a discovery failure while that is down', async (t) => {
   const { other, ...calls } = otherServer();
   const plane = await controlPlane({}, calls);
   plane.controllers.start(1);
@@ -371,7 +371,7 @@ test('what another API server has in a deleted namespace goes, too; as long as i
   await t.throwsAsync(plane.run(plane.admin.get(NAMESPACES, 'shop')), { message: /not found/ });
 });
 
-test('every namespace has a default ServiceAccount and the root CA, also after they were deleted or changed', async (t) => {
+test('the default ServiceAccount and the root CA ConfigMap of a Namespace are restored after they are deleted or changed', async (t) => {
   const plane = await running({ rootCa: 'PEM' });
   await plane.run(plane.admin.create(NAMESPACES, namespaceOf('shop')));
   await plane.pass(1_000);
@@ -407,7 +407,7 @@ test('Events are deleted after an hour', async (t) => {
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment()));
   await plane.pass(3_000);
   const events = async () => (await plane.run(plane.admin.list<Event>(EVENTS, { namespace: 'default' }))).items.length;
-  // By a machine whose clock is wrong.
+  // This Event comes from a machine whose clock is wrong.
   await plane.run(plane.admin.create(EVENTS, event('next-year', plane.clock.wallMs() + 365 * 86_400_000)));
   t.true((await events()) > 0);
   await plane.pass(3_500_000);
@@ -431,9 +431,9 @@ const eventNames = async (plane: ControlPlane): Promise<string[]> =>
     ({ metadata }) => metadata.name ?? '',
   );
 
-test('old Events are found behind any number of young ones', async (t) => {
+test("the Event sweep deletes an expired Event that is listed after more than one sweep's worth of recent Events", async (t) => {
   const plane = await running({ sweepMs: 60_000 });
-  // Nothing expires until the clock has been watched for as long as Events are kept.
+  // No Event expires until the controller has observed the clock for the whole Event TTL.
   await plane.pass(3_600_000 - 30_000);
   const nowMs = plane.clock.wallMs();
   for (let at = 0; at < EVENTS_PER_SWEEP + 100; at += 100) {
@@ -447,7 +447,7 @@ test('old Events are found behind any number of young ones', async (t) => {
   t.false(left.includes('z-old'));
 });
 
-test('of more Events than are kept the oldest go before their time', async (t) => {
+test('the oldest Events are deleted before their TTL when there are more than eventsMax', async (t) => {
   const plane = await running({ sweepMs: 60_000, eventsMax: 3 });
   const nowMs = plane.clock.wallMs();
   for (const [name, ageMs] of [
@@ -462,7 +462,7 @@ test('of more Events than are kept the oldest go before their time', async (t) =
   t.deepEqual(await eventNames(plane), ['a', 'c', 'e']);
 });
 
-test('sweeps cost the Events that are due, not those that there are; one that is repeated stays', async (t) => {
+test('an Event sweep reads only the Events that are due, and keeps an Event that was repeated', async (t) => {
   const f = await apiFixture();
   const client = f.registry.clientFor({ user: 'system:kube-controller-manager', groups: ['system:authenticated'] });
   let read = 0;
@@ -482,7 +482,7 @@ test('sweeps cost the Events that are due, not those that there are; one that is
   controllers.warm();
   await runFor(f.world, 3_600_000);
   const nowMs = f.clock.wallMs();
-  // One is due with each sweep.
+  // One Event expires in each sweep.
   const many = Array.from({ length: 60 }, (_, at) => f.admin.create(EVENTS, event(`e${at}`, nowMs - at * 60_000)));
   await f.run(Promise.all(many));
   controllers.start(1);
@@ -498,7 +498,7 @@ test('sweeps cost the Events that are due, not those that there are; one that is
   controllers.close();
 });
 
-test('a dependent that changes while it is being deleted is tried again, whatever the change was', async (t) => {
+test('the garbage collector retries the deletion of a dependent that changed concurrently, whatever the change was', async (t) => {
   const f = await apiFixture();
   const client = f.registry.clientFor({ user: 'system:kube-controller-manager', groups: ['system:authenticated'] });
   const place = { namespace: 'default' };
@@ -508,7 +508,8 @@ test('a dependent that changes while it is being deleted is tried again, whateve
     random: createSimRandom(createPrng(7)),
     client: {
       ...client,
-      // Like the status of a Pod that starts just then: the revision that was decided from is not the newest.
+      // Changes the dependent just before the write, like the status update of a starting Pod, so that the collector's
+      // revision is stale.
       async batch(writes, options) {
         const body = { data: { changed: 'yes' } };
         if (writes.some((write) => write.verb === 'delete' && write.name === 'dependent') && changes++ === 0)
@@ -529,7 +530,7 @@ test('a dependent that changes while it is being deleted is tried again, whateve
   controllers.close();
 });
 
-test('hundreds of objects go in a few proposals: with their namespace, after their owner, and when they are let go', async (t) => {
+test('Namespace deletion, cascading deletion and orphaning each process hundreds of objects in a few Raft proposals', async (t) => {
   const plane = await running();
   const many = CLEANUP_LOT_OBJECTS + 100;
   const make = async (namespace: string, owners: KubeObject[]) => {
@@ -575,7 +576,7 @@ test('hundreds of objects go in a few proposals: with their namespace, after the
   t.true(emptied < 20, `${emptied} proposals for a namespace with ${many} objects`);
 });
 
-test('a kind that cannot be listed does not keep the others in a namespace that goes', async (t) => {
+test('Namespace deletion still deletes the other kinds when one kind cannot be listed', async (t) => {
   const f = await apiFixture();
   const pod = { metadata: { name: 'a' }, spec: { containers: [{ name: 'c', image: 'i' }] } } as Pod;
   await f.run(f.admin.create(PODS, pod, { namespace: 'default' }));
@@ -597,7 +598,7 @@ for (const [isHeard, lifeMs] of [
   [false, 0],
   [true, 40_000],
 ] as const)
-  test(`Pods of a deleted node that ${isHeard ? 'answers, but does not come back' : 'nobody hears'} go after ${lifeMs} ms`, async (t) => {
+  test(`the Pods of a deleted Node that ${isHeard ? 'answers, but does not come back' : 'nobody hears'} are deleted after ${lifeMs} ms`, async (t) => {
     const plane = await running({ isHeard: () => isHeard });
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'gone' } };
     await plane.run(plane.admin.create(NODES, node));

@@ -1,4 +1,7 @@
-/** What controllers delete by age, while the clock jumps forward and returns. CronJobs: ../cronjob/cron-jobs.test.ts. */
+/**
+ * Tests the controllers that delete objects by age, while the wall clock jumps forward and back. For CronJobs, see
+ * ../cronjob/cron-jobs.test.ts.
+ */
 import test from 'ava';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -41,7 +44,7 @@ const SUBJECTS: [what: string, resource: ResourceRef, create: (plane: ControlPla
 ];
 
 for (const [what, resource, create] of SUBJECTS)
-  test(`${what} outlives a clock that is ahead for minutes, and is deleted in time afterwards`, async (t) => {
+  test(`${what} is not deleted while the wall clock is ahead for some minutes, and is deleted on time afterwards`, async (t) => {
     const plane = await controlPlane({ eventTtlMs: KEPT_MS });
     plane.controllers.start(1);
     await plane.pass(2 * KEPT_MS);
@@ -56,7 +59,7 @@ for (const [what, resource, create] of SUBJECTS)
     t.false(await exists());
   });
 
-test('Events expire again after a clock that was ahead for longer than they are kept', async (t) => {
+test('Events expire again after the wall clock was ahead for longer than the Event TTL', async (t) => {
   const plane = await controlPlane({ eventTtlMs: KEPT_MS });
   plane.controllers.start(1);
   plane.clock.jumpWall(AHEAD_MS);

@@ -1,4 +1,7 @@
-/** The controller's part of a CSI driver: done by the leader where no program in the cluster does it. In virtual time. */
+/**
+ * Tests the controller side of CSI, which the leader runs when the driver has no sidecars in the cluster. Runs in
+ * virtual time.
+ */
 import test from 'ava';
 import { CONTROLLER_ANNOTATION, volumeInUse } from '#src/api/csi-volumes.ts';
 import { REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
@@ -85,7 +88,7 @@ async function lab(before: readonly Created[] = [], driverName = 'disk.example.c
   };
 }
 
-test('a volume from its claim to its end: made, attached while it is used, grown, deleted', async (t) => {
+test('a CSI volume is provisioned for its claim, attached while a Pod uses it, expanded and finally deleted', async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   t.is((await l.claim()).status?.phase, 'Bound');
@@ -109,7 +112,7 @@ test('a volume from its claim to its end: made, attached while it is used, grown
   t.like((await l.claim()).status, { capacity: { storage: '1Gi' } });
   t.true((await l.claim()).status?.conditions?.some(({ type }) => type === 'FileSystemResizePending'));
 
-  // Not detached before the node has let go.
+  // The volume is not detached while the Node still lists it in `volumesInUse`.
   const inUse = (list: string[]) =>
     run(
       admin.patch(NODES, 'n1', { type: 'merge', body: { status: { volumesInUse: list } } }, { subresource: 'status' }),
@@ -127,7 +130,7 @@ test('a volume from its claim to its end: made, attached while it is used, grown
   t.deepEqual(await l.volumes(), []);
 });
 
-test('a driver hears where a volume has to be: what the class allows, or where its Pod goes, whoever is asked', async (t) => {
+test("CreateVolume gets the topology that the StorageClass allows or that of the Pod's node, whichever node makes the call", async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   const claim = (name: string, storageClassName: string, annotations = {}) =>
@@ -184,7 +187,7 @@ for (const [how, before] of [
   ['its CSIDriver lists csi-provisioner', [listed('disk.example.com', 'csi-attacher, csi-provisioner')]],
   ['its csi-provisioner has a Lease in kube-system', [lease('kube-system', 'disk-example-com')]],
 ] as const)
-  test(`a claim is left to the driver if ${how}, and provisioned when that is withdrawn`, async (t) => {
+  test(`a claim is left to the driver's own provisioner if ${how}, and is provisioned by Kontiki once that no longer holds`, async (t) => {
     const l = await lab(before);
     await l.pass(20_000);
     t.deepEqual(l.asked, []);
@@ -216,7 +219,7 @@ for (const [what, before, driver] of [
     t.is((await (await lab(before, driver)).claim()).status?.phase, 'Bound');
   });
 
-test('a volume that is on one node is expanded and deleted there, and waits while that node is not ready', async (t) => {
+test('a node-local CSI volume is expanded and deleted on its node, and its deletion waits while that node is not ready', async (t) => {
   const l = await lab();
   const { admin, run, pass } = l;
   const term = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['n2'] }] };
@@ -239,7 +242,7 @@ test('a volume that is on one node is expanded and deleted there, and waits whil
   t.deepEqual(await l.volumes(), []);
 });
 
-test('a silent node loses its volumes after six minutes', async (t) => {
+test('the VolumeAttachment of an unresponsive node is deleted after six minutes', async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
@@ -257,11 +260,11 @@ test('a silent node loses its volumes after six minutes', async (t) => {
   const isLeaving = async () => (await l.attachments()).map(({ metadata }) => metadata.deletionTimestamp !== undefined);
   t.deepEqual(await isLeaving(), [false]);
   await pass(120_000);
-  // No node is left that could ask the driver.
+  // The attachment stays in deletion, because no node is left that could call the driver.
   t.deepEqual(await isLeaving(), [true]);
 });
 
-test('a volume is detached from its own node alone, also when the driver there is gone', async (t) => {
+test('a CSI volume is detached from its own node only, even when the driver is no longer on that node', async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
@@ -277,7 +280,7 @@ test('a volume is detached from its own node alone, also when the driver there i
   t.deepEqual(await l.attachments(), []);
 });
 
-test('a volume that is deleted is there until it is detached', async (t) => {
+test('a deleted PersistentVolume remains until it is detached', async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   const spec = {
@@ -304,7 +307,7 @@ test('a volume that is deleted is there until it is detached', async (t) => {
     run(
       admin.patch(NODES, 'n1', { type: 'merge', body: { status: { volumesInUse: list } } }, { subresource: 'status' }),
     );
-  // Nobody has attached anything for this one, so it holds nothing up.
+  // Nothing was attached for this VolumeAttachment, so it does not delay the deletion.
   await l.create(VOLUME_ATTACHMENTS, {
     apiVersion: 'storage.k8s.io/v1',
     metadata: { name: 'of-somebody' },
@@ -327,7 +330,7 @@ test('a volume that is deleted is there until it is detached', async (t) => {
   t.false((await l.volumes()).some(({ metadata }) => metadata.name === 'own'));
 });
 
-test('an attachment whose volume is gone goes too', async (t) => {
+test('a VolumeAttachment is removed when its PersistentVolume no longer exists', async (t) => {
   const l = await lab();
   const finalizers = ['csi.kontiki/attachment'];
   const source = { persistentVolumeName: 'long-gone' };
@@ -336,13 +339,13 @@ test('an attachment whose volume is gone goes too', async (t) => {
     metadata: { name: 'left', finalizers },
     spec: { attacher: l.driver.name, nodeName: 'n1', source },
   });
-  // Kubernetes' conformance tests make such ones.
+  // Kubernetes' conformance tests create VolumeAttachments like this one.
   await l.create(VOLUME_ATTACHMENTS, {
     apiVersion: 'storage.k8s.io/v1',
     metadata: { name: 'of-somebody' },
     spec: { attacher: 'another.example.com', nodeName: 'n1', source },
   });
-  // A change of its node has it looked at, as a new leader does.
+  // A change to the Node triggers a reconcile of its attachments, as a leader change would.
   const status = { volumesInUse: [volumeInUse(l.driver.name, 'another')] };
   await l.run(l.admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
   await l.pass(20_000);
@@ -352,12 +355,12 @@ test('an attachment whose volume is gone goes too', async (t) => {
   );
 });
 
-test('a volume for one node goes to the next when it has left the last', async (t) => {
+test('a ReadWriteOnce volume is attached to a second node only after it is detached from the first', async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
   const containers = [{ name: 'c', image: 'i' }];
-  // Both at once: neither attachment is seen when the other is decided about.
+  // Both Pods are created together, so neither VolumeAttachment is visible when the controller decides on the other.
   for (const nodeName of ['n1', 'n2'])
     await l.create(PODS, {
       apiVersion: 'v1',
@@ -373,7 +376,7 @@ test('a volume for one node goes to the next when it has left the last', async (
   t.deepEqual([...driver.attached], [`${handle} id-${loser}`]);
 });
 
-test('what was attached and made here is detached and deleted here, also when programs for that have come since', async (t) => {
+test('volumes that Kontiki provisioned and attached are also detached and deleted by it, even if CSI sidecars were installed since', async (t) => {
   const l = await lab();
   const { admin, run, pass, driver } = l;
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
@@ -389,7 +392,7 @@ test('what was attached and made here is detached and deleted here, also when pr
   t.deepEqual([driver.attached.size, driver.volumes.size], [0, 0]);
 });
 
-test('an attachment counts as done without a call only when the driver has said that it attaches nothing', async (t) => {
+test('a VolumeAttachment is marked attached without a driver call only after the driver has reported that it does not attach', async (t) => {
   const l = await lab();
   const name = 'other.example.com';
   const register = async (abilities: string[]): Promise<void> => {

@@ -44,7 +44,7 @@ async function plane() {
   return c;
 }
 
-test('a definition that is deleted takes its objects along, and waits for those that are held', async (t) => {
+test('deleting a CRD deletes its custom resources, and waits for those with finalizers', async (t) => {
   const c = await plane();
   await c.run(c.admin.create(WIDGETS, widget('free'), { namespace: 'default' }));
   await c.run(c.admin.create(WIDGETS, widget('held', { finalizers: ['example.com/hold'] }), { namespace: 'default' }));
@@ -72,7 +72,7 @@ test('a definition that is deleted takes its objects along, and waits for those 
   c.controllers.close();
 });
 
-test('objects of a definition that are held do not keep those behind them', async (t) => {
+test('custom resources with finalizers do not block the deletion of the other objects of a deleted CRD', async (t) => {
   const c = await plane();
   const held = Array.from({ length: CLEANUP_LOT_OBJECTS + 1 }, (_, at) =>
     widget(`held-${at}`, { finalizers: ['example.com/hold'] }),
@@ -87,7 +87,7 @@ test('objects of a definition that are held do not keep those behind them', asyn
   c.controllers.close();
 });
 
-test('a namespace that is deleted loses its custom resources too', async (t) => {
+test('deleting a Namespace also deletes the custom resources in it', async (t) => {
   const c = await plane();
   const namespace = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'shop' } };
   await c.run(c.admin.create(NAMESPACES, namespace));
@@ -99,7 +99,7 @@ test('a namespace that is deleted loses its custom resources too', async (t) => 
   c.controllers.close();
 });
 
-test('what a custom resource owns goes with it, and so does a custom resource with its owner', async (t) => {
+test('the garbage collector handles custom resources both as owners and as dependents', async (t) => {
   const c = await plane();
   const owner = await c.run(c.admin.create(WIDGETS, widget('owner'), { namespace: 'default' }));
   const reference = (of: KubeObject) => ({
@@ -125,7 +125,7 @@ test('what a custom resource owns goes with it, and so does a custom resource wi
   c.controllers.close();
 });
 
-test('every served group and version has an APIService; those of definitions come and go with them', async (t) => {
+test('every served group version has an APIService, and that of a CRD is created and deleted with the CRD', async (t) => {
   const c = await plane();
   const services = { group: 'apiregistration.k8s.io', version: 'v1', resource: 'apiservices' };
   const names = async () => (await c.run(c.admin.list(services, {}))).items.map(({ metadata }) => metadata?.name);
@@ -157,7 +157,7 @@ test('every served group and version has an APIService; those of definitions com
   c.controllers.close();
 });
 
-test('whether another API server is available: its Service, the port, the endpoints, then its discovery', async (t) => {
+test("an aggregated APIService's Available condition checks the Service, the port, the endpoints and then discovery", async (t) => {
   let problem: string | undefined = 'failing or missing response from https://x: no';
   const c = await controlPlane({}, { checkApiService: async () => await Promise.resolve(problem) });
   c.controllers.start(1);
@@ -206,7 +206,7 @@ test('whether another API server is available: its Service, the port, the endpoi
   const ready = { type: 'merge' as const, body: { endpoints } };
   await c.run(c.admin.patch(SLICES, 'there-1', ready, { namespace: 'default' }));
   t.deepEqual(await told(), ['False', 'FailedDiscoveryCheck', problem]);
-  // Nothing in the store changes when it comes up, or goes down.
+  // Nothing changes in the store when the aggregated API server comes up or goes down.
   problem = undefined;
   t.deepEqual(await told(RETRY_MS + 1_000), ['True', 'Passed', 'all checks passed']);
   problem = 'gone';
@@ -214,7 +214,7 @@ test('whether another API server is available: its Service, the port, the endpoi
   c.controllers.close();
 });
 
-test('a new leader lets go of custom resources that it has not listed yet', async (t) => {
+test('a new leader orphans custom resources that it has not listed yet, instead of deleting them', async (t) => {
   const c = await plane();
   const place = { namespace: 'default' };
   const map = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'owner' } };

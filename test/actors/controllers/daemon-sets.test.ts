@@ -7,7 +7,7 @@ import { daemonLab as lab } from '#test/support/daemon-lab.ts';
 const place = { namespace: 'default' };
 const MERGE = 'merge' as const;
 
-test('a DaemonSet runs one Pod on every node, also on those that come later, and leaves with those that go', async (t) => {
+test('a DaemonSet runs one Pod on every node, including nodes added later, and removes the Pod of a deleted node', async (t) => {
   const l = await lab(['a', 'b']);
   await l.create();
   t.deepEqual(await l.spread(), ['a one', 'b one']);
@@ -35,7 +35,7 @@ test('a DaemonSet runs one Pod on every node, also on those that come later, and
   );
 });
 
-test('nodes are chosen by selector, affinity and taints; a cordoned one keeps its Pod and gets new ones', async (t) => {
+test('a DaemonSet selects nodes by selector, affinity and taints, and still runs and replaces Pods on a cordoned node', async (t) => {
   const l = await lab(['plain']);
   await l.addNode('ssd', { disk: 'ssd' });
   await l.addNode('tainted', { disk: 'ssd' }, [{ key: 'k', value: 'v', effect: 'NoSchedule' }]);
@@ -49,7 +49,7 @@ test('nodes are chosen by selector, affinity and taints; a cordoned one keeps it
   await pass(3_000);
   t.deepEqual(await l.spread(), ['ssd one']);
   t.not((await l.pods())[0]?.metadata.uid, pod?.metadata.uid);
-  // The labels of a node decide for as long as it lives.
+  // A later change to a node's labels also adds or removes its Pod.
   await run(admin.patch(NODES, 'plain', { type: MERGE, body: { metadata: { labels: { disk: 'ssd' } } } }));
   await run(admin.patch(NODES, 'ssd', { type: MERGE, body: { metadata: { labels: { disk: 'hdd' } } } }));
   await pass(3_000);
@@ -57,7 +57,7 @@ test('nodes are chosen by selector, affinity and taints; a cordoned one keeps it
   t.true((await l.events()).includes('SuccessfulDelete'));
 });
 
-test('a rolling update replaces one after the other; undo brings the old template back as the newest revision', async (t) => {
+test('a DaemonSet rolling update replaces one Pod at a time, and a rollback makes the old template the newest revision', async (t) => {
   const l = await lab(['a', 'b', 'c']);
   await l.create({ minReadySeconds: 5, revisionHistoryLimit: 1 });
   await l.plane.pass(6_000);
@@ -87,7 +87,7 @@ test('a rolling update replaces one after the other; undo brings the old templat
   t.deepEqual(await l.revisions(), [3, 4], 'the limit counts old ones');
 });
 
-test('with maxSurge the new Pod is available before the old one goes; OnDelete waits for its user', async (t) => {
+test('a DaemonSet with maxSurge deletes an old Pod only after the new one is available; OnDelete waits for manual deletion', async (t) => {
   const l = await lab(['a', 'b']);
   await l.create({ updateStrategy: { type: 'RollingUpdate', rollingUpdate: { maxSurge: 1, maxUnavailable: 0 } } });
   await l.image('two');
@@ -115,7 +115,7 @@ test('with maxSurge the new Pod is available before the old one goes; OnDelete w
   t.deepEqual(await l.spread(), ['a three', 'b two']);
 });
 
-test('a Pod that fails is replaced, each time after a longer wait, also by the next leader', async (t) => {
+test('a DaemonSet replaces a failed Pod with a growing backoff, which survives a leader change', async (t) => {
   const l = await lab(['a']);
   await l.create();
   const { admin, run, pass, controllers, replica } = l.plane;
@@ -147,7 +147,7 @@ test('a Pod that fails is replaced, each time after a longer wait, also by the n
   t.is((await l.pods()).length, 1);
 });
 
-test('a refused Pod is told in an Event and tried again; Pods and history that are left behind are taken over', async (t) => {
+test('a DaemonSet reports a rejected Pod in an Event and retries, and adopts orphaned Pods and ControllerRevisions', async (t) => {
   const l = await lab(['a']);
   const { admin, run, pass } = l.plane;
   const quotas = { group: '', version: 'v1', resource: 'resourcequotas' };

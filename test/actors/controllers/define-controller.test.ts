@@ -1,4 +1,4 @@
-/** A trial controller: every PriorityClass has a ConfigMap that tells its value. */
+/** Tests `defineController` with a sample controller that writes each PriorityClass's value into a ConfigMap. */
 import test from 'ava';
 import { named, owned } from '#actors/controllers/wakes.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -44,7 +44,7 @@ const classOf = (name: string, value: number): PriorityClass => ({
   value,
 });
 
-test('a controller is one definition: woken by its objects and by what it names; many objects are one proposal', async (t) => {
+test('a defined controller reconciles when its objects or their named dependents change, and batches writes into few proposals', async (t) => {
   const plane = await controlPlane({}, { more: [defineController(trial)] });
   const { admin, replica, controllers } = plane;
   const told = async (name: string) =>
@@ -64,7 +64,7 @@ test('a controller is one definition: woken by its objects and by what it names;
   t.is(await told('c7'), '7');
 });
 
-test('a refusal is tried again after a while, and `kontiki actors` says why', async (t) => {
+test('a defined controller retries a rejected write after a backoff, and `kontiki actors` shows the reason', async (t) => {
   const plane = await controlPlane({}, { more: [defineController(trial)] });
   plane.controllers.start(1);
   await plane.pass(500);
@@ -86,7 +86,7 @@ test('a refusal is tried again after a while, and `kontiki actors` says why', as
   t.deepEqual(plane.controllers.listActors(), []);
 });
 
-test('a Pod without an owner concerns those that select it, not all of its namespace', async (t) => {
+test('a Pod without an owner triggers a reconcile only of the objects that select it, not of the whole namespace', async (t) => {
   const looks: string[] = [];
   const watcher: ControllerDefinition<ReplicaSet, string, { state: string; intents: never[] }, never> = {
     kind: 'ReplicaSet',
@@ -120,7 +120,7 @@ test('a Pod without an owner concerns those that select it, not all of its names
   t.deepEqual([...new Set(looks)], ['b']);
 });
 
-test('reading a kind of which only metadata is held is a mistake that is told at once', async (t) => {
+test('a controller that reads a kind cached only as metadata fails at startup', async (t) => {
   const careless: typeof trial = { ...trial, wakes: [named({ group: '', version: 'v1', resource: 'limitranges' })] };
   await t.throwsAsync(controlPlane({}, { more: [defineController(careless)] }), {
     message: /of limitranges only metadata/,

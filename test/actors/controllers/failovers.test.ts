@@ -1,13 +1,14 @@
 /**
- * A leader that dies at any transition of any kind leads to the same end state. In short: at the first transition of each sort,
- * many in one run. With KONTIKI_SEEDS (`npm run test:long`): at each single transition, one in each run.
+ * Checks that the end state is the same whichever transition of whichever kind the leader crashes at. By default the
+ * leader crashes at the first occurrence of each distinct transition, many times in one run. With KONTIKI_SEEDS (`npm
+ * run test:long`) it crashes at every single transition, once per run.
  */
 import test from 'ava';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { liveThrough, type EndState } from '#test/support/all-kinds.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
-/** What only a failover leads to comes in the later ones. */
+/** The maximum number of runs. Transitions that only a failover causes appear in the later runs. */
 const RUNS_MAX = isLong ? 10 : 2;
 const KINDS = [
   ...['CronJob', 'DaemonSet', 'Deployment', 'Endpoints', 'Job', 'Namespace', 'Node', 'PersistentVolume'],
@@ -27,14 +28,14 @@ test.before('without a failover', async () => {
   undisturbed = end;
 });
 
-test('every kind lives through something', (t) => {
+test('the failover scenario causes at least one transition for every kind', (t) => {
   t.deepEqual(
     KINDS.filter((kind) => !kinds.has(kind)),
     [],
   );
 });
 
-test('the leader dies at the first transition of each sort', async (t) => {
+test('the end state is unchanged when the leader crashes at the first occurrence of each distinct transition', async (t) => {
   const survived = new Set<string>();
   for (let run = 1, before = -1; run <= RUNS_MAX && survived.size > before; run += 1) {
     before = survived.size;
@@ -50,16 +51,19 @@ test('the leader dies at the first transition of each sort', async (t) => {
   t.true(survived.size >= 40, `${survived.size} sorts of transitions`);
 });
 
-/** Not the nodes and their Leases: whoever is not heard of is silent. Nor volumes: the claim is deleted before it has one. */
+/**
+ * The resources whose informer caches the test delays. Nodes and Leases are left out, because a delay would make nodes
+ * look unresponsive. Volumes are left out, because the claim would be deleted before it has one.
+ */
 const LATE = [
   ...['pods', 'replicasets', 'deployments', 'statefulsets', 'daemonsets', 'controllerrevisions', 'jobs', 'cronjobs'],
   ...['services', 'endpoints', 'endpointslices', 'namespaces', 'persistentvolumeclaims', 'configmaps'],
 ];
 
-/** What begins in the last moments needs time to end. */
+/** How long the test delays caches. Work that starts near the end of this period still needs time to finish. */
 const LATE_MS = 45_000;
 
-test('copies that stand still for seconds, each at another time, lead to the same end', async (t) => {
+test('the end state is unchanged when informer caches stall for seconds, each at a different time', async (t) => {
   for (let seed = 1; seed <= (isLong ? RUNS_MAX : 1); seed += 1) {
     const random = createSimRandom(createPrng(seed));
     const { end } = await liveThrough(
@@ -83,7 +87,7 @@ test('copies that stand still for seconds, each at another time, lead to the sam
 });
 
 if (isLong) {
-  test('the leader dies once, at each single transition', async (t) => {
+  test('the end state is unchanged when the leader crashes once, for every single transition', async (t) => {
     for (let at = 1; at <= transitions; at += 1) {
       let count = 0;
       let where = '';

@@ -1,11 +1,11 @@
-/** `kubectl get flowschemas`: MISSINGPL. */
+/** Tests the Dangling condition of FlowSchemas, which `kubectl get flowschemas` shows as MISSINGPL. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { FlowSchema } from '#src/api/objects/flowcontrol.ts';
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
-test('a FlowSchema says whether its priority level is there, also when that changes', async (t) => {
+test("a FlowSchema's Dangling condition tracks whether its PriorityLevelConfiguration exists", async (t) => {
   const { admin, run, pass, controllers } = await controlPlane();
   controllers.start(1);
   const spec = { matchingPrecedence: 500, priorityLevelConfiguration: { name: 'mine' }, rules: [] };

@@ -1,4 +1,7 @@
-/** What a new leader's controllers do with what the last one has left: from facts that are as new as the store, and once. */
+/**
+ * Checks that a new leader's controllers continue the previous leader's work from caches as current as the store, and
+ * do nothing twice.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -17,7 +20,7 @@ const replicaSet = (replicas: number): KubeObject & { spec: object } => {
   return { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'web', namespace }, spec };
 };
 
-/** Every Pod that was ever made. */
+/** Returns a set that collects every Pod ever created. */
 async function countPods({ admin, run }: ControlPlane): Promise<Set<string>> {
   const seen = new Set<string>();
   const watch = await run(admin.watch<Pod>(PODS, { resourceVersion: '0' }));
@@ -28,12 +31,12 @@ async function countPods({ admin, run }: ControlPlane): Promise<Set<string>> {
   return seen;
 }
 
-test('a new leader whose copies are far behind makes no surplus Pod', async (t) => {
+test('a new leader whose informer caches are far behind creates no surplus Pod', async (t) => {
   const plane = await controlPlane();
   const { admin, clock, controllers, log, pass, registry, replica, run } = plane;
   const made = await countPods(plane);
   const client = registry.clientFor({ user: 'system:kube-controller-manager', groups: ['system:authenticated'] });
-  // A busy node: it takes 10 ms for each Pod it hears of.
+  // Simulates a busy node that takes 10 ms for each Pod event it receives.
   const busy: Client = {
     ...client,
     async watch(resource, options) {
@@ -58,7 +61,7 @@ test('a new leader whose copies are far behind makes no surplus Pod', async (t) 
   successor.start(2);
   await pass(5_000);
   t.is(made.size, 80);
-  // It is at work: the Pods are replaced when they go.
+  // Checks that the new leader's controller is running: scaling up creates one more Pod.
   await run(admin.patch(REPLICA_SETS, 'web', { type: 'merge', body: { spec: { replicas: 81 } } }, { namespace }));
   await pass(5_000);
   t.is(made.size, 81);
@@ -69,7 +72,7 @@ for (const [what, becomes] of [
   ['applied late', true],
   ['lost', false],
 ] as const) {
-  test(`Pods are made once when it is not heard whether they were: the first attempt is ${what}`, async (t) => {
+  test(`a ReplicaSet's Pods are created only once when the outcome of the first write is unknown and that write is ${what}`, async (t) => {
     const plane = await controlPlane();
     const { admin, controllers, pass, replica, run } = plane;
     const made = await countPods(plane);
@@ -87,7 +90,7 @@ for (const [what, becomes] of [
         late = transactions;
         throw new Fault('REPLICA_OUTCOME_UNKNOWN', 'the write may or may not happen', 'later');
       }
-      // It is before this one in the log.
+      // The delayed write precedes this write in the log.
       if (isOfPods && becomes && late !== undefined) replica.apply(late);
       if (isOfPods) late = undefined;
       return await propose(transactions, options);
@@ -100,7 +103,7 @@ for (const [what, becomes] of [
   });
 }
 
-test('an attempt that was not heard of, and whose Pods were seen, holds up no later one', async (t) => {
+test('a Pod creation with an unknown outcome does not block later creations once its Pods have been observed', async (t) => {
   const plane = await controlPlane();
   const { admin, controllers, pass, replica, run } = plane;
   const made = await countPods(plane);

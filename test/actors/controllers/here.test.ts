@@ -1,4 +1,4 @@
-/** Objects of a federation in the cluster where they were written: controllers do what is meant for this cluster. */
+/** Checks that, in the owner cluster of a federated object, controllers act only on that cluster's share. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
@@ -8,7 +8,7 @@ import { controlPlane } from '#test/support/control-plane.ts';
 
 const namespace = 'default';
 
-test('a Deployment of nine replicas in all runs the three that are meant for this cluster', async (t) => {
+test('a federated Deployment with nine replicas runs only the three assigned to this cluster', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.pass(1_000);

@@ -1,4 +1,4 @@
-/** Jobs against the real registry, in virtual time; the test says how their Pods end. */
+/** Tests Jobs against the real registry, in virtual time. Each test decides how the Job's Pods exit. */
 import test from 'ava';
 import { UNCOUNTED_MAX } from '#actors/job/accounting.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
@@ -32,7 +32,7 @@ class Lab {
     return await this.plane.run(this.plane.admin.get<Job>(JOBS, 'j', place));
   }
 
-  /** By name; those of an index first in their order. */
+  /** Returns the Pods sorted by name, which orders the Pods of an indexed Job by index. */
   async pods(): Promise<Pod[]> {
     const { items } = await this.plane.run(this.plane.admin.list<Pod>(PODS, place));
     return items.toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));
@@ -83,7 +83,7 @@ const conditions = (job: Job) =>
     (job.status?.conditions ?? []).map(({ type, status, reason }) => [type, [status, reason].join(' ')]),
   );
 
-test('a Job runs its Pod to the end, counts it once, and is complete', async (t) => {
+test('a Job runs its Pod to completion, counts it once and becomes Complete', async (t) => {
   const l = await lab();
   await l.create();
   const [pod] = await l.pods();
@@ -107,7 +107,7 @@ test('a Job runs its Pod to the end, counts it once, and is complete', async (t)
   t.deepEqual(l.plane.controllers.listActors(), []);
 });
 
-test('completions and parallelism: never more at once, nor more in all, than asked for', async (t) => {
+test('a Job never runs more Pods at once than parallelism, nor more in total than completions', async (t) => {
   const l = await lab();
   await l.create({ completions: 5, parallelism: 2 });
   for (let done = 0; done < 5; done += 1) {
@@ -121,7 +121,7 @@ test('completions and parallelism: never more at once, nor more in all, than ask
   t.is(conditions(await l.job())['Complete'], 'True CompletionsReached');
 });
 
-test('backoffLimit: each attempt waits twice as long, and after the last the Job has failed', async (t) => {
+test('a Job doubles the backoff after each failed Pod, and fails when backoffLimit is exceeded', async (t) => {
   const l = await lab();
   await l.create({ backoffLimit: 2 });
   for (const waitMs of [10_000, 20_000]) {
@@ -143,7 +143,7 @@ test('backoffLimit: each attempt waits twice as long, and after the last the Job
   t.true((await l.events()).includes('BackoffLimitExceeded'));
 });
 
-test('activeDeadlineSeconds ends what runs; ttlSecondsAfterFinished takes the Job away with its Pods', async (t) => {
+test("activeDeadlineSeconds terminates a Job's Pods, and ttlSecondsAfterFinished deletes the Job with its Pods", async (t) => {
   const l = await lab();
   await l.create({ activeDeadlineSeconds: 30, ttlSecondsAfterFinished: 60, parallelism: 2, completions: 4 });
   await l.plane.pass(20_000);
@@ -158,7 +158,7 @@ test('activeDeadlineSeconds ends what runs; ttlSecondsAfterFinished takes the Jo
   t.deepEqual(await l.pods(), []);
 });
 
-test('a Job that another controller looks after gets no Pods, and goes after its time, too', async (t) => {
+test('a Job with another managedBy gets no Pods, but is still deleted after ttlSecondsAfterFinished', async (t) => {
   const l = await lab();
   await l.create({ managedBy: 'example.com/other', ttlSecondsAfterFinished: 60 });
   t.deepEqual([(await l.pods()).length, (await l.job()).status ?? {}], [0, {}]);
@@ -176,7 +176,7 @@ test('a Job that another controller looks after gets no Pods, and goes after its
   await t.throwsAsync(l.job(), { message: /not found/ });
 });
 
-test('a suspended Job has no Pods and counts none of those it ended; resumed it starts anew', async (t) => {
+test('a suspended Job has no Pods and does not count the terminated ones as failed; resuming it starts new Pods', async (t) => {
   const l = await lab();
   await l.create({ suspend: true, parallelism: 2, completions: 2 });
   t.is((await l.pods()).length, 0);
@@ -198,7 +198,7 @@ test('a suspended Job has no Pods and counts none of those it ended; resumed it 
   t.true(events.includes('Suspended') && events.includes('Resumed') && events.includes('SuccessfulDelete'));
 });
 
-test('an indexed Job: every index once, told to its Pod, and again when it failed', async (t) => {
+test('an indexed Job runs each index once, passes the index to its Pod, and retries a failed index', async (t) => {
   const l = await lab();
   await l.create({ completionMode: 'Indexed', completions: 4, parallelism: 3 });
   const pods = await l.pods();
@@ -225,7 +225,7 @@ test('an indexed Job: every index once, told to its Pod, and again when it faile
   t.is(conditions(await l.job())['Complete'], 'True CompletionsReached');
 });
 
-test('backoffLimitPerIndex: an index that failed too often ends alone; the others go on', async (t) => {
+test("backoffLimitPerIndex fails only the index that exceeded it, and the Job's other indexes continue", async (t) => {
   const l = await lab();
   await l.create({ completionMode: 'Indexed', completions: 2, parallelism: 2, backoffLimitPerIndex: 1 });
   const [zero, one] = await l.running();
@@ -245,7 +245,7 @@ test('backoffLimitPerIndex: an index that failed too often ends alone; the other
   t.deepEqual(conditions(await l.job()), { FailureTarget: 'True FailedIndexes', Failed: 'True FailedIndexes' });
 });
 
-test('podFailurePolicy and successPolicy: the first rule that matches decides', async (t) => {
+test("the first matching rule of a Job's podFailurePolicy or successPolicy decides the outcome", async (t) => {
   const l = await lab();
   const rules = [
     { action: 'Ignore', onExitCodes: { operator: 'In', values: [3] } },
@@ -273,7 +273,7 @@ test('podFailurePolicy and successPolicy: the first rule that matches decides', 
   t.like((await m.job()).status, { succeeded: 1, completedIndexes: '1' });
 });
 
-test('a change of leader at any moment counts no Pod twice and makes none too many', async (t) => {
+test('a Job counts no Pod twice and creates no extra Pod when the leader changes at any moment', async (t) => {
   const l = await lab();
   await l.create({ completions: 6, parallelism: 3 });
   let term = 1;
@@ -283,7 +283,7 @@ test('a change of leader at any moment counts no Pod twice and makes none too ma
     await l.end(pod, 0);
     l.plane.controllers.start((term += 1));
     l.plane.replica.setTerm(term);
-    // In the midst of what it does.
+    // The leader is stopped in the middle of its reconcile.
     await l.plane.pass(250 + done * 13);
     l.plane.controllers.stop();
     l.plane.controllers.start((term += 1));
@@ -295,7 +295,7 @@ test('a change of leader at any moment counts no Pod twice and makes none too ma
   t.is((await l.pods()).length, 6);
 });
 
-test('a Job that is deleted leaves no Pod behind that waits for it; one that is let go keeps running', async (t) => {
+test('deleting a Job leaves no Pod stuck on its finalizer, and orphaned Pods keep running', async (t) => {
   const l = await lab();
   await l.create({ parallelism: 3, completions: 3 });
   await l.plane.run(l.plane.admin.delete(JOBS, 'j', { ...place, propagationPolicy: 'Background' }));
@@ -308,10 +308,10 @@ test('a Job that is deleted leaves no Pod behind that waits for it; one that is 
   t.deepEqual([pod?.metadata.ownerReferences ?? [], pod?.metadata.finalizers ?? []], [[], []]);
 });
 
-test('hundreds of Pods that end at once are each counted once, in lots; a namespace goes with its Jobs', async (t) => {
+test('a Job counts hundreds of Pods that finish together once each, in batches; a Namespace is deleted with its Jobs', async (t) => {
   const l = await lab();
   const { admin, run, pass, replica } = l.plane;
-  // More than are counted at once.
+  // This is more Pods than the controller counts in one batch.
   const many = UNCOUNTED_MAX + 20;
   const before = replica.counts.proposed;
   await l.create({ completions: many, parallelism: many });
@@ -319,7 +319,7 @@ test('hundreds of Pods that end at once are each counted once, in lots; a namesp
   const pods = await l.running();
   t.is(pods.length, many);
   const made = replica.counts.proposed - before;
-  // Status writes of the kubelet of these tests are one a Pod.
+  // The test's fake kubelet writes one status per Pod.
   t.true(made < many + 200, `${made} proposals`);
   const body = { status: { phase: 'Succeeded' } };
   const writes = pods.map(({ metadata }) => {

@@ -39,7 +39,7 @@ async function running(): Promise<ControlPlane> {
   return plane;
 }
 
-test('Endpoints of a Service without a selector become slices, one for each family, and follow it', async (t) => {
+test('the Endpoints of a Service without a selector are mirrored to one EndpointSlice per IP family, which track its changes', async (t) => {
   const plane = await running();
   const { admin } = plane;
   const annotations = { note: 'kept', 'endpoints.kubernetes.io/last-change-trigger-time': '2026-01-01T00:00:00Z' };
@@ -85,7 +85,7 @@ test('Endpoints of a Service without a selector become slices, one for each fami
   t.deepEqual(plane.controllers.listActors(), []);
 });
 
-test('Endpoints that somebody else makes slices of, or that are a lock, are not mirrored', async (t) => {
+test('Endpoints are not mirrored if another controller manages their EndpointSlices or they are a leader election lock', async (t) => {
   const plane = await running();
   const selected = { ...service, spec: { ...service.spec, selector: { app: 'web' } } };
   await plane.run(plane.admin.create(SERVICES, selected));
@@ -98,7 +98,7 @@ test('Endpoints that somebody else makes slices of, or that are a lock, are not 
   t.false(planMirror({ endpoints: endpoints([subset(['10.0.0.1'])], lock), service, slices: [] }).isMirrored);
 });
 
-test('of one subset 1000 addresses are mirrored, and an event says how many were not', async (t) => {
+test('at most 1000 addresses of an Endpoints subset are mirrored, and an Event reports how many were skipped', async (t) => {
   const plane = await running();
   const ips = Array.from({ length: MIRRORED_ADDRESSES_MAX + 5 }, (_, at) => `10.1.${at >> 8}.${at & 255}`);
   await plane.run(plane.admin.create(SERVICES, service));

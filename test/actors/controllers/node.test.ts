@@ -1,4 +1,7 @@
-/** Node health, eviction and their limits against the real registry, in virtual time (health by the leader's clock). */
+/**
+ * Tests node health, eviction and the limits on eviction against the real registry, in virtual time. Health is measured
+ * by the leader's clock.
+ */
 import test from 'ava';
 import { findCondition, formatMicroTime, formatTime, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -11,7 +14,7 @@ import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts'
 const GRACE_MS = 10_000;
 const EVICTION_MS = 10_000;
 
-/** The default times. */
+/** The default grace period and eviction timeout. */
 const USUAL = { nodeMonitorGraceMs: 40_000, podEvictionMs: 300_000 };
 
 async function cluster(names: string[], zoneOf?: (name: string) => string, times?: typeof USUAL) {
@@ -74,7 +77,7 @@ const getPod = (plane: ControlPlane, name: string) =>
 const taintsOf = (node: Node) => (node.spec?.taints ?? []).map(({ key, effect }) => `${key}:${effect}`);
 const UNREACHABLE = ['node.kubernetes.io/unreachable:NoSchedule', 'node.kubernetes.io/unreachable:NoExecute'];
 
-test('one Pod whose status is refused does not keep the others of a dead node', async (t) => {
+test('a rejected status update of one Pod does not block the eviction of the other Pods of a dead node', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   for (const name of ['stuck', 'a', 'b']) await c.run(c.admin.create(PODS, pod(name, 'n1')));
@@ -108,7 +111,7 @@ test('one Pod whose status is refused does not keep the others of a dead node', 
   for (const name of ['a', 'b']) await t.throwsAsync(getPod(c, name), { message: /not found/ });
 });
 
-test('a silent node becomes Unknown, its Pods not ready, then evicted; when it speaks again all is as before', async (t) => {
+test('an unresponsive node becomes Unknown, its Pods become unready and are evicted, and it recovers when it renews its Lease', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   await c.run(c.admin.create(PODS, pod('a', 'n1')));
@@ -146,7 +149,7 @@ test('a silent node becomes Unknown, its Pods not ready, then evicted; when it s
   t.true(view?.transitions.some(({ to }) => to === 'recovering'));
 });
 
-test('a node that reports its shutdown is shuttingDown, and still notReady for programs', async (t) => {
+test('a node that reports its shutdown has the lifecycle state shuttingDown, while its state for API clients stays notReady', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
   const conditions = [{ type: 'Ready', status: 'False', reason: 'KubeletNotReady', message: 'node is shutting down' }];
@@ -160,7 +163,7 @@ test('a node that reports its shutdown is shuttingDown, and still notReady for p
   });
 });
 
-test('a node that joined with longer times is not silent before its own Lease has run out', async (t) => {
+test('a node with a long leaseDurationSeconds is not marked unreachable before its Lease has expired', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   const spec = { spec: { leaseDurationSeconds: 40 } };
@@ -177,7 +180,7 @@ async function promise(plane: ControlPlane, name: string, leaseDurationSeconds: 
   await plane.run(plane.admin.patch(LEASES, name, { type: 'merge', body }, { namespace: 'kube-node-lease' }));
 }
 
-test('a silent node whose Lease has the short grace time is given up after that time, and never earlier', async (t) => {
+test('an unresponsive node whose Lease has the short grace period is marked unreachable after that period, never earlier', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7'], (name) => name, USUAL);
   c.controllers.start(1);
   await c.pass(3000);
@@ -192,7 +195,7 @@ test('a silent node whose Lease has the short grace time is given up after that 
   t.deepEqual(await tainted(), [UNREACHABLE, UNREACHABLE, []]);
 });
 
-test('a node with the short grace time keeps its Pods if most nodes fell silent with it', async (t) => {
+test('a node with the short grace period keeps its Pods if most nodes became unresponsive at the same time', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3', 'n4', 'n5'], undefined, USUAL);
   c.controllers.start(1);
   await promise(c, 'n1', 20);
@@ -234,7 +237,7 @@ for (const [names, isEvicted] of [
     t.deepEqual(await left(), isEvicted ? ['patient', 'web'] : ['db', 'patient', 'web']);
   });
 
-test('while the copy of the Leases is behind no node counts as silent; a dead one is found after that', async (t) => {
+test('no node is marked Unknown while the Lease cache is behind, and a dead node is detected once the cache catches up', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
   await c.pass(1000);
@@ -249,7 +252,7 @@ test('while the copy of the Leases is behind no node counts as silent; a dead on
   t.deepEqual(await readiness(), ['True', 'Unknown']);
 });
 
-test('a new leader gives every node the full grace', async (t) => {
+test('a new leader gives every node the full grace period', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.silent.add('n1');
   await c.pass(GRACE_MS * 4);
@@ -260,7 +263,7 @@ test('a new leader gives every node the full grace', async (t) => {
   t.deepEqual(taintsOf(await c.node('n1')), UNREACHABLE);
 });
 
-test('a node whose name a Pod or a Lease named long before it came gets the full grace', async (t) => {
+test('a new node gets the full grace period even if a Pod or a Lease referred to its name long before', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
   await c.pass(GRACE_MS);
@@ -280,7 +283,7 @@ test('a node whose name a Pod or a Lease named long before it came gets the full
   t.deepEqual(taintsOf(await c.node('late')), UNREACHABLE);
 });
 
-test('while most nodes look silent nothing is evicted; when they are back, the one that stayed silent is', async (t) => {
+test('no Pod is evicted while most nodes are unresponsive; once they recover, the node that is still down loses its Pods', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   for (const name of ['n1', 'n2', 'n3']) await c.run(c.admin.create(PODS, pod(`on-${name}`, name)));
@@ -301,7 +304,7 @@ test('while most nodes look silent nothing is evicted; when they are back, the o
   t.is((await getPod(c, 'on-n2')).metadata.deletionTimestamp, undefined);
 });
 
-test('tolerations decide how long a Pod stays', async (t) => {
+test("a Pod's tolerations decide how long it stays on an unreachable node", async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   const stay = { key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute' };
@@ -325,7 +328,7 @@ test('tolerations decide how long a Pod stays', async (t) => {
   );
 });
 
-test('a cordoned node is tainted; a removed one loses its Pods and its Lease does not matter', async (t) => {
+test('a cordoned node gets the unschedulable taint, and the Pods of a deleted Node are removed regardless of its Lease', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
   await c.pass(1_000);
@@ -344,7 +347,7 @@ test('a cordoned node is tainted; a removed one loses its Pods and its Lease doe
   );
 });
 
-test('while no node at all is heard of their Pods stay ready: then it is rather the leader that does not hear', async (t) => {
+test('Pods stay Ready while all nodes are unresponsive, because the leader itself is then the likely cause', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
   await c.run(c.admin.create(PODS, pod('a', 'n1')));
@@ -363,7 +366,7 @@ test('while no node at all is heard of their Pods stay ready: then it is rather 
   );
 });
 
-test('Pods of a node that the controllers have not seen yet are not taken for those of one that is gone', async (t) => {
+test('the Pods of a new Node that is not yet in the informer cache are not deleted as if the Node were gone', async (t) => {
   const c = await cluster([]);
   c.controllers.start(1);
   await c.pass(1_000);
@@ -374,7 +377,7 @@ test('Pods of a node that the controllers have not seen yet are not taken for th
   t.is((await getPod(c, 'a')).metadata.deletionTimestamp, undefined);
 });
 
-test('a node that has just joined takes no new Pods until it reports, and loses none', async (t) => {
+test('a node that has just joined has only the not-ready NoSchedule taint until its first status report', async (t) => {
   const c = await cluster(['n1', 'n2']);
   c.controllers.start(1);
   await c.pass(1_000);
@@ -386,13 +389,13 @@ test('a node that has just joined takes no new Pods until it reports, and loses 
   t.deepEqual(taintsOf(await c.node('n3')), []);
 });
 
-/** Names of nodes whose Pods are to go. */
+/** Returns the names of the nodes whose Pods are to be evicted. */
 const executed = async (c: ControlPlane): Promise<string[]> =>
   (await c.run(c.admin.list<Node>(NODES))).items
     .filter((node) => taintsOf(node).includes('node.kubernetes.io/unreachable:NoExecute'))
     .map(({ metadata }) => metadata.name ?? '');
 
-test('a zone that is gone is emptied node by node; one that is mostly silent is left alone', async (t) => {
+test('a zone that is completely down is evicted one node at a time, and a mostly unresponsive zone is not evicted', async (t) => {
   const names = ['a1', 'a2', 'a3', 'a4', 'b1', 'b2', 'b3', 'b4', 'c1'];
   const c = await cluster(names, ([zone = '']) => zone);
   c.controllers.start(1);
@@ -419,7 +422,7 @@ test('a zone that is gone is emptied node by node; one that is mostly silent is 
   t.true((await executed(c)).includes('a3'), 'most of its zone is back');
 });
 
-test('a taint evicts at once what does not tolerate it, and the Pod says why; a taint that goes in time spares the rest', async (t) => {
+test('a NoExecute taint evicts a Pod without a toleration at once with DisruptionTarget; removing it in time spares the others', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   const waits = { tolerations: [{ key: 'off', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 30 }] };
@@ -444,7 +447,7 @@ test('a taint evicts at once what does not tolerate it, and the Pod says why; a 
   t.is((await getPod(c, 'waits')).metadata.deletionTimestamp, undefined);
 });
 
-test('of a node that is out of service the Pods that should end are removed, and count as failed', async (t) => {
+test('the terminating Pods of an out-of-service node are marked Failed and removed', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   await c.run(c.admin.create(PODS, pod('a', 'n1')));
@@ -471,7 +474,7 @@ test('of a node that is out of service the Pods that should end are removed, and
   t.is((await getPod(c, 'stays')).metadata.deletionTimestamp, undefined);
 });
 
-test('a living node that is not ready counts down to the eviction of its Pods, and names none when none is to come', async (t) => {
+test('the actor of a responsive NotReady node shows a countdown to Pod eviction, and none when no eviction is pending', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.controllers.start(1);
   await c.run(c.admin.create(PODS, pod('a', 'n1')));

@@ -1,4 +1,4 @@
-/** What the loops stand on: informers, the Event recorder, work queues. */
+/** Tests the infrastructure of the controllers: informers, the Event recorder and work queues. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -41,7 +41,7 @@ async function fixture(wrap: (client: Client) => Client = (client) => client) {
 const names = (objects: ConfigMap[]) => objects.map(({ metadata }) => metadata.name);
 const create = (api: ObjectsFixture, object: ConfigMap) => api.run(api.admin.create(CONFIG_MAPS, object));
 
-test('an informer lists, follows, indexes, and tells latecomers what is there', async (t) => {
+test('an informer lists, watches and indexes objects, and replays existing objects to a handler added later', async (t) => {
   const f = await fixture();
   await create(f, map('a', { app: 'web' }));
   t.false(f.informer.isSynced());
@@ -68,7 +68,7 @@ test('an informer lists, follows, indexes, and tells latecomers what is there', 
   t.deepEqual(late, ['ADDED a']);
 });
 
-test('objects are found by their labels, whatever those are, and however many names of labels are asked for', (t) => {
+test('the informer cache finds objects by any labels, however many different label keys are queried', (t) => {
   const copy = new ObjectCopy<ConfigMap>((error) => t.fail(String(error)));
   const found = (labels: Record<string, string>, namespace = 'default') => names(copy.withLabels(namespace, labels));
   copy.put(map('a', { app: 'web', tier: 'x' }));
@@ -87,7 +87,7 @@ test('objects are found by their labels, whatever those are, and however many na
   t.deepEqual(found({ app: 'db' }), []);
 });
 
-test('a watch that ends is resumed; one below the history lists again and reports what vanished meanwhile', async (t) => {
+test('an informer resumes a closed watch, and after compaction lists again and reports the objects deleted meanwhile', async (t) => {
   let broken = false;
   let listing = true;
   const failing = new ApiError(503, 'ServiceUnavailable', 'no quorum');
@@ -134,7 +134,7 @@ test('a watch that ends is resumed; one below the history lists again and report
   t.deepEqual(names(f.informer.list()), ['b', 'c'], 'stopped, it keeps what it has');
 });
 
-test('while a new list is taken over, nobody finds less than there was before or is now', async (t) => {
+test("an informer's cache never looks incomplete while a new list replaces its content", async (t) => {
   let isCut = false;
   let current: { cancel(): void } | undefined;
   const f = await fixture((client) => ({
@@ -172,7 +172,7 @@ test('while a new list is taken over, nobody finds less than there was before or
   f.informer.stop();
 });
 
-test('once there is a leader again, an informer that waited for long knows it within seconds', async (t) => {
+test('an informer that waited a long time for a leader syncs within seconds of an election', async (t) => {
   let hasLeader = false;
   const f = await fixture((client) => ({
     ...client,
@@ -189,7 +189,7 @@ test('once there is a leader again, an informer that waited for long knows it wi
   f.informer.stop();
 });
 
-test('equal Events are one object with a count; a chatty source is cut off', async (t) => {
+test('the Event recorder merges equal Events into one with a count, and rate-limits a noisy source', async (t) => {
   const f = await fixture();
   const recorder = createEventRecorder({
     client: f.admin,
@@ -217,7 +217,7 @@ test('equal Events are one object with a count; a chatty source is cut off', asy
   await f.pass(2_000);
   const all = await events();
   t.is(all.length, 1 + EVENT_BURST, 'the warnings have a burst of their own');
-  // Within a second kubectl shows them as they are listed: by their names.
+  // kubectl shows Events of the same second in list order, so their names must sort by creation.
   t.deepEqual(
     all.slice(1).map(({ message }) => message),
     Array.from({ length: EVENT_BURST }, (_, i) => `number ${i}`),
@@ -225,7 +225,7 @@ test('equal Events are one object with a count; a chatty source is cut off', asy
   recorder.stop();
 });
 
-test('a key is handled by one worker at a time, once per wave, and again with back-off when it fails', async (t) => {
+test('a work queue gives a key to one worker at a time, coalesces repeated adds, and retries a failure with backoff', async (t) => {
   const { world, clock, log } = objectsFixture();
   const handled: number[] = [];
   let inside = 0;
@@ -265,7 +265,7 @@ test('a key is handled by one worker at a time, once per wave, and again with ba
   t.is(queue.length, 0);
 });
 
-test('a key that keeps failing is a problem of the node, until it succeeds', async (t) => {
+test('a work queue reports a key that keeps failing as a Problem of the node until the key succeeds', async (t) => {
   const { world, clock } = objectsFixture();
   const log = memoryLog(clock);
   let isBroken = true;
@@ -284,7 +284,7 @@ test('a key that keeps failing is a problem of the node, until it succeeds', asy
   queue.stop();
 });
 
-test('a queue that finds thousands of keys settled gives the event loop back after some milliseconds', async (t) => {
+test('a work queue with thousands of keys that need no work yields to the event loop every few milliseconds', async (t) => {
   const { world, clock, log } = objectsFixture();
   let workedMs = 0;
   const queue = createWorkQueue({
@@ -309,7 +309,7 @@ test('a queue that finds thousands of keys settled gives the event loop back aft
   await runFor(world, 1);
   t.is(workedMs, 100);
   t.is(queue.length, 0);
-  // To find them takes time, too.
+  // Enumerating the keys also takes time, so `addAll` must yield too.
   let found = 0;
   const names = function* (): Generator<string> {
     for (; found < 100; found += 1, workedMs += 1) yield `${found}`;
@@ -323,7 +323,7 @@ test('a queue that finds thousands of keys settled gives the event loop back aft
   queue.stop();
 });
 
-test('a key that keeps changing rests longer while the thread is busy', async (t) => {
+test('a work queue waits longer between reconciles of a constantly changing key while the event loop is busy', async (t) => {
   const { world, log, ...api } = objectsFixture();
   const { clock, setBusy } = busyClock(api.clock);
   const beganMs: number[] = [];

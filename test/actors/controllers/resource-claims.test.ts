@@ -1,4 +1,7 @@
-/** Claims on devices: made from templates, given back by Pods that are done, by the real loops in virtual time. */
+/**
+ * Tests ResourceClaims with the real controllers in virtual time: creation from templates, and release when their Pods
+ * finish.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
@@ -56,7 +59,7 @@ async function lab() {
   };
 }
 
-test('a Pod gets a claim from its template, then a device, then its node; who ends gives the device to the next', async (t) => {
+test('a Pod gets a ResourceClaim from its template, a device and a node, and its device passes to the next Pod when it finishes', async (t) => {
   const l = await lab();
   await l.addPod('first');
   const events = (await l.run(l.admin.list<Event>(EVENTS, place))).items;
@@ -88,7 +91,7 @@ test('a Pod gets a claim from its template, then a device, then its node; who en
   t.deepEqual(await l.claims(), []);
 });
 
-test('a claim that is deleted stays until the last Pod that uses it has ended', async (t) => {
+test('a deleted ResourceClaim remains until the last Pod that uses it has finished', async (t) => {
   const l = await lab();
   const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu' } }];
   const claim = {

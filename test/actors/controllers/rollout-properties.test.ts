@@ -1,6 +1,6 @@
 /**
- * Rollouts from fixed seeds: new templates, pauses, late copies and changes of leader at any moment. What must never be is looked for all the
- * time; what must come at last is looked for when it has become quiet.
+ * Randomized rollouts from fixed seeds, with new templates, pauses, stale caches and leader changes at any moment.
+ * Safety properties are checked continuously, and liveness properties once the cluster has settled.
  */
 import test from 'ava';
 import { isConditionTrue, type KubeObject } from '#src/api/object.ts';
@@ -18,7 +18,7 @@ const REPLICAS = 6;
 const rollingUpdate = { maxSurge: 2, maxUnavailable: 1 };
 
 interface History {
-  /** What must never be, and was. */
+  /** The safety violations that were observed. */
   broken: string[];
   wanted: string;
   images: string[];
@@ -66,7 +66,7 @@ async function live(seed: number): Promise<History> {
       await patch({ template: template(wanted) });
     } else if (choice === 2) await patch({ paused: random.below(2) === 0 });
     else if (choice === 3) {
-      // Their copy stands still, as while a long list is taken over.
+      // Stalls the informer cache of one resource, as happens while a long list is loaded.
       const late = ['pods', 'replicasets', 'deployments'][random.below(3)] ?? '';
       plane.behind.add(late);
       clock.after(random.below(3_000), () => plane.behind.delete(late));
@@ -92,11 +92,11 @@ const historyOf = (seed: number): Promise<History> => {
   return known;
 };
 
-test('safety: never more Pods than the surge allows, nor fewer ready than may be missing', async (t) => {
+test('safety: a rollout never exceeds maxSurge or maxUnavailable', async (t) => {
   for (const seed of SEEDS) t.deepEqual((await historyOf(seed)).broken, [], `seed ${seed}`);
 });
 
-test('safety: one ReplicaSet for each template, and no revision twice', async (t) => {
+test('safety: a Deployment has one ReplicaSet per template, and no two share a revision', async (t) => {
   for (const seed of SEEDS) {
     const { sets } = await historyOf(seed);
     const images = sets.map(({ spec }) => spec?.template?.spec?.containers[0]?.image);
@@ -106,7 +106,7 @@ test('safety: one ReplicaSet for each template, and no revision twice', async (t
   }
 });
 
-test('liveness: at last every Pod is of the template that is wanted, and the status says so', async (t) => {
+test("liveness: every Pod eventually runs the desired template, and the Deployment's status reports completion", async (t) => {
   for (const seed of SEEDS) {
     const { images, wanted, deployment } = await historyOf(seed);
     t.deepEqual(

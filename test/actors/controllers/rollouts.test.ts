@@ -1,4 +1,7 @@
-/** Deployments and ReplicaSets where it is not smooth: refusals, collisions, fields that change alone, and how much is written. */
+/**
+ * Tests edge cases of Deployments and ReplicaSets: rejected Pods, name collisions, changes to single fields, and the
+ * number of writes.
+ */
 import test from 'ava';
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -37,7 +40,7 @@ async function lab() {
     },
     get: async () => await plane.run(admin.get<Deployment>(DEPLOYMENTS, 'web', { namespace })),
     sets: async () => await list<ReplicaSet>(REPLICA_SETS),
-    /** Proposals while this much time passes. */
+    /** Advances the clock by `ms` and returns the number of Raft proposals made meanwhile. */
     async proposalsIn(ms: number): Promise<number> {
       const before = plane.replica.counts.proposed;
       await plane.pass(ms);
@@ -46,7 +49,7 @@ async function lab() {
   };
 }
 
-test('a hundred Pods are one commit, and a settled Deployment writes nothing', async (t) => {
+test('a Deployment creates a hundred Pods in one commit, and writes nothing once it has settled', async (t) => {
   const l = await lab();
   l.kubelet.readyAfterMs = undefined;
   const before = l.replica.counts.proposed;
@@ -60,7 +63,7 @@ test('a hundred Pods are one commit, and a settled Deployment writes nothing', a
   t.is(await l.proposalsIn(60_000), 0);
 });
 
-test('a quota that refuses Pods is asked less and less, and its answer is written once', async (t) => {
+test('a ReplicaSet whose Pods exceed a quota retries with backoff, and writes the ReplicaFailure condition once', async (t) => {
   const l = await lab();
   const quotas = { group: '', version: 'v1', resource: 'resourcequotas' };
   const quota = { metadata: { name: 'few', namespace }, spec: { hard: { pods: '3' } } };
@@ -74,13 +77,13 @@ test('a quota that refuses Pods is asked less and less, and its answer is writte
   t.regex(findCondition(set?.status?.conditions, 'ReplicaFailure')?.message ?? '', /exceeded quota: few/);
   const generation = set?.metadata.resourceVersion;
   await l.pass(120_000);
-  // An attempt each minute by then, and its Event.
+  // By now there is one attempt per minute, each with its Event.
   const written = await l.proposalsIn(600_000);
   t.true(written <= 40, `${written} proposals in ten minutes`);
   t.is((await l.sets())[0]?.metadata.resourceVersion, generation, 'the status says the same');
 });
 
-test('two Deployments with one selector leave each other alone', async (t) => {
+test("two Deployments with the same selector do not take each other's Pods", async (t) => {
   const l = await lab();
   await l.create(2);
   const { metadata: _, status: __, ...rest } = await l.get();
@@ -92,7 +95,7 @@ test('two Deployments with one selector leave each other alone', async (t) => {
   t.is(await l.proposalsIn(60_000), 0);
 });
 
-test("the name of a ReplicaSet that is another's is counted as a collision, and the next one is taken", async (t) => {
+test('a Deployment whose ReplicaSet name is taken increments collisionCount and uses another name', async (t) => {
   const l = await lab();
   await l.create(1);
   const [set] = await l.sets();
@@ -114,7 +117,7 @@ test("the name of a ReplicaSet that is another's is counted as a collision, and 
   t.is((await l.sets()).length, 2);
 });
 
-test('minReadySeconds reaches the ReplicaSet without a new template; annotations do too', async (t) => {
+test('a Deployment copies minReadySeconds and annotations to its ReplicaSet without starting a rollout', async (t) => {
   const l = await lab();
   await l.create(1);
   await l.patch(DEPLOYMENTS, 'web', { metadata: { annotations: { team: 'blue' } }, spec: { minReadySeconds: 7 } });
@@ -125,7 +128,7 @@ test('minReadySeconds reaches the ReplicaSet without a new template; annotations
   t.like(set?.metadata.annotations, { team: 'blue', [REVISION_ANNOTATION]: '1' });
 });
 
-test('a ReplicaSet whose labels are not selected any more is let go, and another is made', async (t) => {
+test('a Deployment releases a ReplicaSet whose labels no longer match, and creates a new one', async (t) => {
   const l = await lab();
   await l.create(1);
   const [set] = await l.sets();
@@ -138,7 +141,7 @@ test('a ReplicaSet whose labels are not selected any more is let go, and another
   t.is((await l.get()).status?.collisionCount, 1, 'its name is taken by the one that left');
 });
 
-test('Progressing tells of a rollout from its beginning to its end, and a change of size is none', async (t) => {
+test("a Deployment's Progressing condition tracks a rollout from start to end, and scaling does not start the deadline", async (t) => {
   const l = await lab();
   const reason = async () => findCondition((await l.get()).status?.conditions, 'Progressing')?.reason;
   await l.create(2);
@@ -158,7 +161,7 @@ test('Progressing tells of a rollout from its beginning to its end, and a change
   t.is(await reason(), 'ProgressDeadlineExceeded', 'a pause does not hide it');
 });
 
-test('in a rollout a node that is crowded by both templates loses a Pod first', async (t) => {
+test('a rollout first deletes a Pod from the node that runs Pods of both templates', async (t) => {
   const l = await lab();
   const onNode = async (name: string, image: string, node: string, owner: KubeObject | undefined): Promise<void> => {
     const { uid = '', name: ownerName = '', labels: own } = owner?.metadata ?? {};
@@ -167,7 +170,7 @@ test('in a rollout a node that is crowded by both templates loses a Pod first', 
     const spec = { nodeName: node, containers: [{ name: 'c', image }] };
     await l.run(l.admin.create(PODS, { metadata, spec } as KubeObject));
   };
-  // With room for one more Pod, the Deployment would give it to the larger ReplicaSet.
+  // `maxSurge` is 0 because the Deployment would give a surge Pod to the larger ReplicaSet.
   await l.create(0, { paused: true, strategy: { rollingUpdate: { maxSurge: 0, maxUnavailable: 1 } } });
   const set = (name: string, image: string): KubeObject =>
     ({
@@ -197,7 +200,7 @@ test('in a rollout a node that is crowded by both templates loses a Pod first', 
   t.false(left.includes('b-crowded'), left.join());
 });
 
-test('what can never happen is not tried over and over: an impossible date, owners in a circle, a budget without Pods', async (t) => {
+test('controllers do not keep writing for an impossible cron date, an owner cycle or a PodDisruptionBudget without Pods', async (t) => {
   const l = await lab();
   const batch = (resource: string) => ({ group: 'batch', version: 'v1', resource });
   const template = { spec: { restartPolicy: 'Never', containers: [{ name: 'c', image: 'i' }] } };

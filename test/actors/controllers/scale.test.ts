@@ -1,4 +1,7 @@
-/** `npm run bench -- scale` in small: what comes out, not how fast; and what an actor at rest costs. */
+/**
+ * A small version of `npm run bench -- scale` that checks results instead of speed. Also measures the memory of an idle
+ * actor.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
@@ -19,7 +22,7 @@ const web: KubeObject & { spec: object } = {
   spec: { replicas: PODS, selector: { matchLabels: { app: 'web' } }, template: template('old') },
 };
 
-test.serial('many Pods are made, replaced and moved away from a dead node in few commits', async (t) => {
+test.serial('many Pods are created, replaced and moved off a dead node in few commits', async (t) => {
   const plane = await scalePlane({ nodes: NODES });
   const commitsOf = async (act: () => Promise<void>): Promise<number> => {
     const before = plane.commits();
@@ -50,7 +53,7 @@ test.serial('many Pods are made, replaced and moved away from a dead node in few
   t.true(replaced < PODS * 2, `${replaced} commits`);
 });
 
-test.serial('an actor that has settled costs its last transitions, with their causes, and no more', async (t) => {
+test.serial('a settled actor retains only its last transitions and their causes, in under 300 bytes', async (t) => {
   const { host, bytesEach } = await manyActors(3000);
   t.true(bytesEach < 300, `${bytesEach} bytes`);
   t.deepEqual(host.list(), []);

@@ -27,7 +27,7 @@ const slices = async (plane: ControlPlane) =>
   );
 const endpoints = async (plane: ControlPlane) => (await slices(plane)).flatMap((slice) => slice.endpoints ?? []);
 
-test('a Service has a slice of its ready Pods, with the number its port name means there', async (t) => {
+test('a Service gets an EndpointSlice of its ready Pods, with the named target port resolved to a number', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(SERVICES, service()));
@@ -64,7 +64,7 @@ test('a Service has a slice of its ready Pods, with the number its port name mea
   await t.throwsAsync(plane.run(plane.admin.get(ENDPOINTS, 'web', { namespace: 'default' })), { message: /not found/ });
 });
 
-test('an ending Pod serves but is not ready; then it is gone', async (t) => {
+test('the endpoint of a terminating Pod is serving but not ready, and is removed with the Pod', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(SERVICES, service()));
@@ -78,7 +78,7 @@ test('an ending Pod serves but is not ready; then it is gone', async (t) => {
   t.deepEqual(await endpoints(plane), []);
 });
 
-test('Pods that mean different numbers by a name get slices of their own', async (t) => {
+test('Pods that map a named port to different numbers get separate EndpointSlices', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(SERVICES, service({ clusterIP: 'None' })));
@@ -102,7 +102,7 @@ test('Pods that mean different numbers by a name get slices of their own', async
   t.deepEqual(named, ['a'], 'nobody reaches a Pod without the port by the older form');
 });
 
-test('a node that gets another zone is in it at once for those who look for a near endpoint', async (t) => {
+test("changing a node's zone label immediately updates the zone and hints of its endpoints", async (t) => {
   const plane = await controlPlane();
   const labelled = (zone: string) => ({ labels: { 'topology.kubernetes.io/zone': zone } });
   plane.controllers.start(1);
@@ -118,7 +118,7 @@ test('a node that gets another zone is in it at once for those who look for a ne
   t.like((await endpoints(plane))[0], { zone: 'b', hints: { forZones: [{ name: 'b' }] } });
 });
 
-test('a Service without a selector is left to its user', async (t) => {
+test('the EndpointSlice controller creates no slice for a Service without a selector', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   const { selector: _, ...spec } = service().spec ?? {};
@@ -127,7 +127,7 @@ test('a Service without a selector is left to its user', async (t) => {
   t.deepEqual(await slices(plane), []);
 });
 
-test('251 Pods make three slices, and one Pod less changes one of them', (t) => {
+test('251 Pods fill three EndpointSlices, and removing one Pod updates only one slice', (t) => {
   const pods = Array.from({ length: 251 }, (_, i): Pod => {
     const made = pod(`p${i}`);
     return {
@@ -148,7 +148,7 @@ test('251 Pods make three slices, and one Pod less changes one of them', (t) => 
   t.deepEqual(planSlices({ service: service(), pods: pods.slice(0, 100), slices: stored }).remove.length, 2);
 });
 
-test('what an earlier Service of the same name has left becomes that of the new one, before it goes with the old', (t) => {
+test('a re-created Service adopts the EndpointSlices and Endpoints of its predecessor before they are garbage collected', (t) => {
   const named = (uid: string): Service => ({ ...service(), metadata: { ...service().metadata, uid } });
   const old = named('1');
   const next = named('2');
@@ -164,7 +164,7 @@ test('what an earlier Service of the same name has left becomes that of the new 
   t.is(plan.update[0]?.metadata.name, 'web-1');
 });
 
-test('trafficDistribution becomes hints, where the node has a zone', (t) => {
+test('trafficDistribution produces endpoint hints, with zone hints only if the node has a zone', (t) => {
   const hints = (trafficDistribution: string, zone?: string): unknown => {
     const made = { ...service(), spec: { ...service().spec, trafficDistribution } };
     const status = { phase: 'Running', podIP: '10.0.0.9', conditions: [{ type: 'Ready', status: 'True' }] };
@@ -177,7 +177,7 @@ test('trafficDistribution becomes hints, where the node has a zone', (t) => {
   t.is(hints('PreferSameZone'), undefined);
 });
 
-test('each load balancer has an address of its own, and one that goes leaves its to the next', async (t) => {
+test('each LoadBalancer Service gets its own address, and the address of a deleted one passes to a waiting Service', async (t) => {
   const plane = await controlPlane({ balancerAddresses: ['192.0.2.10-192.0.2.12'] });
   const names = ['a', 'b', 'c', 'd'];
   const addresses = async (): Promise<(string | undefined)[]> => {
@@ -201,7 +201,7 @@ test('each load balancer has an address of its own, and one that goes leaves its
   t.false((await addresses()).includes(undefined));
 });
 
-test('a deleted Service that a finalizer holds releases its address, for which another one waits', async (t) => {
+test('a deleted Service with a finalizer releases its load balancer address to a waiting Service', async (t) => {
   const plane = await controlPlane({ balancerAddresses: ['192.0.2.10-192.0.2.10'] });
   const place = { namespace: 'default' };
   const stateOf = (name: string) => plane.controllers.viewActor({ kind: 'Service', name, ...place });
@@ -221,7 +221,7 @@ test('a deleted Service that a finalizer holds releases its address, for which a
   t.deepEqual(plane.controllers.listActors(), []);
 });
 
-test('with two families a Service has slices of each; the older form has the first', (t) => {
+test('a dual-stack Service gets EndpointSlices for each IP family, and its Endpoints use the first family', (t) => {
   const uid = (name: string): Pod => ({ ...pod(name), metadata: { ...pod(name).metadata, uid: name } });
   const both: Pod = {
     ...uid('a'),
@@ -246,7 +246,7 @@ test('with two families a Service has slices of each; the older form has the fir
   t.deepEqual(made(['IPv6']), { slices: ['IPv6 fd00::a40:2'], older: ['fd00::a40:2'] });
 });
 
-test('a Service that a finalizer holds follows its Pods, and gets no slice back that was deleted', async (t) => {
+test('a deleted Service with a finalizer still tracks its Pods, but its deleted EndpointSlice is not re-created', async (t) => {
   const plane = await controlPlane();
   const { admin, run, pass } = plane;
   const place = { namespace: 'default' };

@@ -1,4 +1,4 @@
-/** Certificate requests: who may approve, what is signed, when they go. With real certificates. */
+/** Tests CertificateSigningRequests with real certificates: approval permissions, signing and expiry. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { createControllers } from '#actors/controllers/controllers.ts';
@@ -52,7 +52,7 @@ async function lab() {
       await plane.pass(1_000);
       return 'asked';
     },
-    /** As `kubectl certificate approve`. */
+    /** Approves a request as `kubectl certificate approve` does. */
     async approve(name: string, identity?: Identity, type = 'Approved', looksMax = 1000): Promise<string> {
       const known = await plane.run(admin.get<CertificateSigningRequest>(SIGNING_REQUESTS, name));
       const conditions = [{ type, status: 'True', reason: 'KubectlApprove', message: 'by hand' }];
@@ -76,7 +76,7 @@ async function lab() {
   };
 }
 
-test('what an administrator approves is signed, for as long as was asked', async (t) => {
+test('an approved CertificateSigningRequest is signed with the requested expirationSeconds', async (t) => {
   const l = await lab();
   t.is(await l.ask('jane', CLIENT, { expirationSeconds: 7200 }), 'asked');
   t.is((await l.get('jane')).status?.certificate, undefined, 'not before it is approved');
@@ -100,7 +100,7 @@ test('what an administrator approves is signed, for as long as was asked', async
   );
 });
 
-test('nobody becomes an administrator by a request, and who may approve is asked for each signer', async (t) => {
+test('a CertificateSigningRequest for system:masters is rejected, and approval needs permission for the specific signer', async (t) => {
   const l = await lab();
   t.regex(await l.ask('masters', CLIENT), /signer with system:masters group is not allowed/);
   t.is(await l.ask('jane', CLIENT), 'asked');
@@ -128,10 +128,10 @@ test('nobody becomes an administrator by a request, and who may approve is asked
   t.is(await l.approve('jane', someone), 'approved');
 });
 
-test('a node that asks for itself is approved by itself if it may, and not otherwise', async (t) => {
+test("a node's CertificateSigningRequest for its own name is auto-approved, and one for another node's name is rejected", async (t) => {
   const l = await lab();
   t.is(await l.ask('node', KUBELET, {}, NODE), 'asked');
-  // Keys are read in threads of their own, which a busy machine may run late.
+  // Keys are parsed in background threads, which can be slow on a busy machine.
   const endMs = Date.now() + 20_000;
   while (Date.now() < endMs && (await l.get('node')).status?.certificate === undefined) {
     await new Promise((resolve) => setTimeout(resolve, 1));
@@ -143,7 +143,7 @@ test('a node that asks for itself is approved by itself if it may, and not other
   t.regex(await l.ask('node', KUBELET, {}, { ...NODE, user: 'system:node:n2' }), /can only create a node CSR with CN=/);
 });
 
-test('what a signer does not sign fails with its reason, once', async (t) => {
+test('a CertificateSigningRequest that its signer rejects gets the Failed condition with the reason, written only once', async (t) => {
   const l = await lab();
   await l.ask('serving', KUBELET);
   await l.approve('serving');
@@ -160,7 +160,7 @@ test('what a signer does not sign fails with its reason, once', async (t) => {
   t.is((await l.get('rsa')).status?.certificate, undefined, 'the signer of somebody else');
 });
 
-test('requests go after their time: a day unanswered, an hour answered', async (t) => {
+test('a CertificateSigningRequest is deleted after a day if pending, and after an hour if decided', async (t) => {
   const l = await lab();
   await l.ask('jane', CLIENT);
   await l.ask('rsa', CLIENT);
@@ -170,7 +170,8 @@ test('requests go after their time: a day unanswered, an hour answered', async (
   t.deepEqual(await names(), ['jane', 'rsa']);
   await l.pass(180_000);
   t.deepEqual(await names(), ['jane']);
-  // Without the copies of the controllers, which begin their watches anew every few minutes, a day passes quickly.
+  // Closing the controllers makes the simulated day pass quickly, because their informers restart their watches every
+  // few minutes.
   l.controllers.close();
   await l.pass(23 * HOUR_MS);
   t.deepEqual(await names(), ['jane']);
@@ -184,7 +185,7 @@ test('requests go after their time: a day unanswered, an hour answered', async (
   t.deepEqual(await names(), []);
 });
 
-test('a request is read as openssl wrote it; what is cut off is none', (t) => {
+test('readSigningRequest parses a request written by openssl, and returns undefined for a truncated one', (t) => {
   t.deepEqual(readSigningRequest(read('serving')), {
     commonName: 'system:node:n1',
     organizations: ['system:nodes'],
@@ -200,7 +201,7 @@ test('a request is read as openssl wrote it; what is cut off is none', (t) => {
   }
 });
 
-test('an organization is the same in wide characters', (t) => {
+test('readSigningRequest decodes an organization encoded as BMPString, and rejects UniversalString', (t) => {
   const element = (tag: string, content: string): string =>
     `${tag}${(content.length / 2).toString(16).padStart(2, '0')}${content}`;
   const requestOf = (tag: string, name: string): string => {

@@ -1,4 +1,7 @@
-/** Snapshots of volumes: taken, shown, restored, deleted, as the programs that use this API expect it. In virtual time. */
+/**
+ * Checks that VolumeSnapshots are created, reported, restored and deleted as clients of this API expect. Runs in
+ * virtual time.
+ */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
@@ -37,10 +40,10 @@ const place = { namespace: 'default' };
 const API = `${SNAPSHOT_GROUP}/v1`;
 const ABILITIES = ['create', 'attach', 'expand', 'snapshot', 'listSnapshots', 'clone'];
 
-/** A cluster with a driver and a bound claim `data`, on whose volume stands `rows`. */
+/** Creates a cluster with a CSI driver and a bound claim `data`, whose volume contains `rows`. */
 async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: string[]; sidecars?: string } = {}) {
   const driver = new TestDriver('disk.example.com');
-  /** Answers of the driver that are lost on the way, by call. */
+  /** The names of the driver calls whose responses are dropped. */
   const lost = new Set<string>();
   const requests: { node: string; method: string; request: object }[] = [];
   const plane = await controlPlane(
@@ -120,7 +123,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
     snapshot: (name: string) => get<VolumeSnapshot>(SNAPSHOTS, name, place),
     content: (name: string) => get<VolumeSnapshotContent>(SNAPSHOT_CONTENTS, name),
     contents: async () => (await run(admin.list<VolumeSnapshotContent>(SNAPSHOT_CONTENTS))).items,
-    /** `KIND: what it waits for`, from the object to the cause. */
+    /** Returns one `KIND: what it waits for` line for each step from the object to the root cause. */
     async why(type: string, name: string): Promise<string[]> {
       const unasked = () => Promise.resolve(undefined);
       const sources = { client: admin, controller: unasked, kubelet: unasked, placement: unasked };
@@ -135,11 +138,11 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
   };
 }
 
-test('the manifest is what the tables give; if not, run test/scripts/snapshots/definitions.ts', (t) => {
+test('the snapshot CRD manifest matches its generator; if not, run test/scripts/snapshots/definitions.ts', (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 
-test('a snapshot from its claim to its end', async (t) => {
+test('a VolumeSnapshot of a claim gets the default class and a VolumeSnapshotContent, and becomes ready to use', async (t) => {
   const l = await lab();
   await l.take('s');
   await l.pass(3_000);
@@ -176,10 +179,10 @@ const fromSnapshot = (name: string): object => ({
 });
 const fromClaim = (name: string): object => ({ dataSource: { kind: 'PersistentVolumeClaim', name } });
 
-test('a claim gets the content of a snapshot or of a claim, and may be larger', async (t) => {
+test("a claim restored from a VolumeSnapshot or cloned from a claim gets the source's data, and may be larger but not smaller", async (t) => {
   const l = await lab();
   await l.take('s');
-  // Applied together: each waits for what it is made from.
+  // The claims are created together, so each has to wait for its data source.
   await l.claim('restored', { ...fromSnapshot('s'), resources: { requests: { storage: '2Gi' } } });
   await l.claim('copy', fromClaim('restored'));
   await l.claim('clone', { ...fromClaim('restored'), resources: { requests: { storage: '2Gi' } } });
@@ -193,7 +196,7 @@ test('a claim gets the content of a snapshot or of a claim, and may be larger', 
   t.true((await l.reasons('copy')).includes('ProvisioningFailed'));
 });
 
-test('a driver that is slow, that fails, and whose answer is lost', async (t) => {
+test('the snapshot controller copes with a CSI driver that is slow, that fails, or whose response is lost', async (t) => {
   const l = await lab();
   l.driver.isSlow = true;
   await l.take('slow');
@@ -223,14 +226,14 @@ test('a driver that is slow, that fails, and whose answer is lost', async (t) =>
   l.lost.add('CreateSnapshot');
   await l.take('lost');
   await l.pass(50);
-  // Deleted before anybody knows the id of what the driver has taken.
+  // The snapshot is deleted before the controller has learned the id that the driver gave it.
   await l.remove(SNAPSHOTS, 'lost', place);
   await l.pass(5_000);
   t.is(await l.snapshot('lost'), undefined);
   t.is(l.driver.snapshots.size, 2);
 });
 
-test('what is wrong with a snapshot stands in its status until it is right', async (t) => {
+test('a VolumeSnapshot reports a misconfiguration in its status until it is corrected', async (t) => {
   const l = await lab();
   const class_ = (name: string, driver: string) => ({
     apiVersion: API,
@@ -260,7 +263,7 @@ test('what is wrong with a snapshot stands in its status until it is right', asy
   t.deepEqual([await l.snapshot('foreign'), await l.snapshot('no-content')], [undefined, undefined]);
 });
 
-test('a snapshot that a claim is just made from is deleted later, and so is a claim that is copied', async (t) => {
+test('deleting a VolumeSnapshot or a claim is delayed while a new claim is being provisioned from it', async (t) => {
   const l = await lab();
   await l.take('s');
   await l.pass(3_000);
@@ -282,13 +285,13 @@ test('a snapshot that a claim is just made from is deleted later, and so is a cl
   isHeld = false;
   await l.pass(70_000);
   t.is(l.driver.data.get(await l.handleOf('copy')), 'rows');
-  // A snapshot that is being deleted is given to no new claim.
+  // A new claim cannot use a snapshot that is being deleted.
   await l.remove(VOLUME_CLAIMS, 'restored', place);
   await l.pass(5_000);
   t.deepEqual([await l.snapshot('s'), await l.claimed('data'), l.driver.snapshots.size], [undefined, undefined, 0]);
 });
 
-test('as Velero uses it: a snapshot is kept at the driver, named anew in another namespace, and restored there', async (t) => {
+test("Velero's workflow: a snapshot is retained in the driver, imported into another namespace and restored there", async (t) => {
   const l = await lab();
   const { admin, run } = l;
   await l.take('backup', { source: { persistentVolumeClaimName: 'data' }, volumeSnapshotClassName: 'snaps' });
@@ -350,7 +353,7 @@ test('as Velero uses it: a snapshot is kept at the driver, named anew in another
   t.deepEqual([await l.contents(), l.driver.snapshots.size], [[], 0]);
 });
 
-test('as CloudNativePG uses it: a class by name, an error to read while it lasts, a new cluster from the snapshot', async (t) => {
+test("CloudNativePG's workflow: a VolumeSnapshot with a named class shows a transient error, becomes ready and is restored", async (t) => {
   const l = await lab();
   const source = { persistentVolumeClaimName: 'data' };
   const spec = { source, volumeSnapshotClassName: 'snaps' };
@@ -375,7 +378,7 @@ test('as CloudNativePG uses it: a class by name, an error to read while it lasts
   t.is(l.driver.data.get(await l.handleOf('pg-restored-1')), 'rows');
 });
 
-test('programs of the cluster do their part themselves', async (t) => {
+test('Kontiki leaves snapshot work to a snapshot-controller or csi-snapshotter that runs in the cluster', async (t) => {
   const both = await lab();
   const renewTime = new Date(both.clock.wallMs()).toISOString().replace('Z', '000Z');
   await both.create(LEASES, {
@@ -385,7 +388,7 @@ test('programs of the cluster do their part themselves', async (t) => {
   await both.take('s');
   await both.pass(5_000);
   t.deepEqual([(await both.snapshot('s'))?.metadata.finalizers, await both.contents()], [undefined, []]);
-  // Once the Lease is no longer renewed, the leader goes on.
+  // Once the Lease is no longer renewed, Kontiki's leader takes over the work.
   await both.pass(60_000);
   await both.setReady();
   await both.pass(5_000);
@@ -429,7 +432,7 @@ test('programs of the cluster do their part themselves', async (t) => {
   t.like(await alone.content('theirs'), { metadata: { finalizers: undefined }, status: { readyToUse: true } });
 });
 
-test('the snapshot of a volume on one node is deleted there, also after its volume', async (t) => {
+test('the snapshot of a node-local volume is deleted on that node, even after the volume was deleted', async (t) => {
   const l = await lab();
   const { admin, run } = l;
   await l.create(NODES, { metadata: { name: 'n2' } });
@@ -457,7 +460,7 @@ test('the snapshot of a volume on one node is deleted there, also after its volu
   );
 });
 
-test('kontiki why leads from a claim over its snapshot to the driver', async (t) => {
+test("`kontiki why` traces a pending claim through its VolumeSnapshot to the driver's error", async (t) => {
   const l = await lab();
   l.driver.volumes.delete(await l.handleOf('data'));
   await l.take('s');
@@ -483,7 +486,7 @@ test('kontiki why leads from a claim over its snapshot to the driver', async (t)
   t.is((await l.why('vs', 's'))[0], 'VolumeSnapshot: claim restored, which is being restored from it, to be bound');
 });
 
-test('as VolSync uses it: a volume that another program has filled is given to the claim that waits for it', async (t) => {
+test("VolSync's workflow: a volume filled by an external populator is bound to the claim that waits for it", async (t) => {
   const l = await lab();
   const dataSourceRef = { apiGroup: 'volsync.backube', kind: 'ReplicationDestination', name: 'r' };
   await l.claim('wanted', { dataSourceRef });

@@ -13,7 +13,7 @@ import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts'
 
 const place = { namespace: 'default' };
 const labels = { app: 'db' };
-/** On a node, so that a Pod that is deleted has its time to end. */
+/** A Pod template that is bound to a node, so that a deleted Pod terminates gracefully instead of vanishing at once. */
 const templateOf = (image: string) => ({
   metadata: { labels },
   spec: { nodeName: 'n', containers: [{ name: 'c', image }] },
@@ -25,7 +25,7 @@ const data = {
 
 class Lab {
   readonly plane: ControlPlane;
-  /** At each change of Pods: those that there were, as `describe` writes them. */
+  /** One entry per Pod change, listing the Pods that existed then in the format of `describe`. */
   readonly seen: string[] = [];
 
   constructor(plane: ControlPlane) {
@@ -86,7 +86,7 @@ class Lab {
     await this.plane.run(this.plane.admin.patch(PODS, name, patch, { ...place, subresource: 'status' }));
   }
 
-  /** What it is busy with, as `kontiki actors` shows it. */
+  /** Returns what the StatefulSet waits for, as `kontiki actors` shows it. */
   waits(): string[] {
     const actors = this.plane.controllers.listActors().filter(({ kind }) => kind === 'StatefulSet');
     return actors.map(({ waitsFor }) => waitsFor ?? '');
@@ -101,7 +101,7 @@ class Lab {
 
 const ordinal = ({ metadata }: Pod): number => Number(metadata.name?.split('-').at(-1));
 const byOrdinal = (a: Pod, b: Pod): number => ordinal(a) - ordinal(b);
-/** `0` for db-0, `0+` when it is ready, `0-` when it is on its way out. */
+/** Formats a Pod: `0` for db-0, `0+` when it is ready, `0-` when it is terminating. */
 const describe = (pod: Pod): string => {
   const isReady = pod.status?.phase === 'Running';
   return `${ordinal(pod)}${pod.metadata.deletionTimestamp !== undefined ? '-' : isReady ? '+' : ''}`;
@@ -117,12 +117,12 @@ async function lab(): Promise<Lab> {
 
 const notReady = { conditions: [{ type: 'Ready', status: 'False' }] };
 
-/** Every Pod before the last of a moment was ready. */
+/** Asserts that, at every recorded moment, all Pods except the highest ordinal were ready. */
 function inOrder(t: ExecutionContext, seen: readonly string[]): void {
   for (const moment of seen) t.regex(moment, /^(\d+\+ ?)*(\d+)?-?$/, moment);
 }
 
-test('Pods come one after the other, each with its name, and go in the opposite order', async (t) => {
+test('a StatefulSet creates its Pods one at a time with stable names, and deletes them in reverse order', async (t) => {
   const l = await lab();
   await l.create();
   await l.plane.pass(5_000);
@@ -163,7 +163,7 @@ test('Pods come one after the other, each with its name, and go in the opposite 
   t.true((await l.events()).includes('SuccessfulDelete: delete Pod db-2 in StatefulSet db successful'));
 });
 
-test('OrderedReady waits for a Pod that is not ready, Parallel does not; ordinals begin where they are told', async (t) => {
+test('an OrderedReady StatefulSet waits for an unready Pod and a Parallel one does not; ordinals begin at ordinals.start', async (t) => {
   const l = await lab();
   l.plane.kubelet.accepts = ({ metadata }) => metadata.name !== 'db-6';
   await l.create({ ordinals: { start: 5 } });
@@ -184,7 +184,7 @@ test('OrderedReady waits for a Pod that is not ready, Parallel does not; ordinal
   );
 });
 
-test('minReadySeconds: the next Pod waits until this one has been ready for so long', async (t) => {
+test('a StatefulSet creates the next Pod only after the previous one has been ready for minReadySeconds', async (t) => {
   const l = await lab();
   await l.create({ minReadySeconds: 10, replicas: 2 });
   await l.plane.pass(8_000);
@@ -194,7 +194,7 @@ test('minReadySeconds: the next Pod waits until this one has been ready for so l
   t.deepEqual(await l.names(), ['db-0', 'db-1']);
 });
 
-test('a name is given again only when its Pod is gone; one that ended is made again', async (t) => {
+test('a StatefulSet reuses a Pod name only after the old Pod is removed, and re-creates a failed Pod', async (t) => {
   const l = await lab();
   await l.create();
   await l.plane.pass(5_000);
@@ -215,7 +215,7 @@ test('a name is given again only when its Pod is gone; one that ended is made ag
   t.true((await l.events()).includes('RecreatingFailedPod: StatefulSet default/db is recreating failed Pod db-1'));
 });
 
-test('RollingUpdate: from the highest ordinal, one at a time, down to the partition', async (t) => {
+test('a StatefulSet RollingUpdate replaces one Pod at a time, from the highest ordinal down to the partition', async (t) => {
   const l = await lab();
   await l.create({ updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 1 } } });
   await l.plane.pass(5_000);
@@ -230,7 +230,7 @@ test('RollingUpdate: from the highest ordinal, one at a time, down to the partit
   const { status } = await l.set();
   t.like(status, { currentReplicas: 1, updatedReplicas: 2 });
   t.not(status?.currentRevision, status?.updateRevision);
-  // Below the partition a Pod comes back as it was.
+  // A Pod below the partition is re-created from the old template.
   await l.plane.run(l.plane.admin.delete(PODS, 'db-0', place));
   await l.plane.pass(5_000);
   t.deepEqual(await l.images(), ['one', 'two', 'two']);
@@ -242,7 +242,7 @@ test('RollingUpdate: from the highest ordinal, one at a time, down to the partit
 });
 
 for (const podManagementPolicy of ['OrderedReady', 'Parallel'] as const)
-  test(`${podManagementPolicy} without a partition: a stuck rollout does not spread to a Pod that is lost`, async (t) => {
+  test(`${podManagementPolicy} StatefulSet without a partition: a Pod lost during a stuck rollout is re-created from the old template`, async (t) => {
     const l = await lab();
     l.plane.kubelet.accepts = ({ metadata, spec }) =>
       metadata.deletionTimestamp !== undefined || spec?.containers[0]?.image !== 'broken';
@@ -263,7 +263,7 @@ for (const podManagementPolicy of ['OrderedReady', 'Parallel'] as const)
     t.deepEqual(await l.images(), ['two', 'two', 'two']);
   });
 
-test('maxUnavailable lets several go at once; OnDelete waits for the user', async (t) => {
+test('a StatefulSet with maxUnavailable replaces several Pods at once, and OnDelete waits for manual deletion', async (t) => {
   const l = await lab();
   const rollingUpdate = { maxUnavailable: 2 };
   await l.create({ replicas: 5, podManagementPolicy: 'Parallel', updateStrategy: { rollingUpdate } });
@@ -288,7 +288,7 @@ test('maxUnavailable lets several go at once; OnDelete waits for the user', asyn
   t.deepEqual(await l.images(), ['two', 'three', 'two', 'two', 'two']);
 });
 
-test('revisions: one for each template, an old one again is the newest, and those beyond the limit go', async (t) => {
+test('a StatefulSet keeps one ControllerRevision per template, reuses it on rollback, and prunes beyond revisionHistoryLimit', async (t) => {
   const l = await lab();
   await l.create({ replicas: 1, revisionHistoryLimit: 2 });
   await l.plane.pass(1_000);
@@ -297,7 +297,7 @@ test('revisions: one for each template, an old one again is the newest, and thos
   t.like(first?.data, { spec: { template: { $patch: 'replace', metadata: { labels } } } });
   await l.patch({ template: templateOf('two') });
   await l.plane.pass(2_000);
-  // As `kubectl rollout undo` does it.
+  // This is the patch that `kubectl rollout undo` sends.
   const undo = { type: 'strategic' as const, body: first?.data };
   await l.plane.run(l.plane.admin.patch(STATEFUL_SETS, 'db', undo, place));
   await l.plane.pass(2_000);
@@ -317,7 +317,7 @@ test('revisions: one for each template, an old one again is the newest, and thos
   );
 });
 
-test('a revision whose name is taken gets another, and that is on record', async (t) => {
+test('a StatefulSet whose ControllerRevision name is taken increments collisionCount and uses another name', async (t) => {
   const l = await lab();
   await l.create({ replicas: 1 });
   await l.plane.pass(1_000);
@@ -334,7 +334,7 @@ test('a revision whose name is taken gets another, and that is on record', async
   t.is((await l.revisions()).length, 2);
 });
 
-test('claims are there before their Pod, and outlive it unless they are told not to', async (t) => {
+test('a StatefulSet creates claims before their Pod, and keeps them afterwards unless the retention policy says Delete', async (t) => {
   const l = await lab();
   await l.create({ volumeClaimTemplates: [data] });
   await l.plane.pass(5_000);
@@ -357,7 +357,7 @@ test('claims are there before their Pod, and outlive it unless they are told not
   t.deepEqual([await l.names(), await l.claims()], [[], ['data-db-2']]);
 });
 
-test('a claim that goes with its Pod goes also when the set grows again before the Pod has ended', async (t) => {
+test('with whenScaled: Delete, a claim is deleted even if the StatefulSet scales up again before the Pod has terminated', async (t) => {
   const l = await lab();
   const persistentVolumeClaimRetentionPolicy = { whenScaled: 'Delete', whenDeleted: 'Retain' };
   await l.create({ replicas: 2, volumeClaimTemplates: [data], persistentVolumeClaimRetentionPolicy });
@@ -378,7 +378,7 @@ test('a claim that goes with its Pod goes also when the set grows again before t
   t.not(after[1], before[1], 'db-1 begins without the data of the one before');
 });
 
-test('a change of leader at any moment never makes a Pod out of turn', async (t) => {
+test('a StatefulSet never creates a Pod out of order when the leader changes at any moment', async (t) => {
   const l = await lab();
   await l.create({ replicas: 4, volumeClaimTemplates: [data] });
   let term = 1;
@@ -397,7 +397,7 @@ test('a change of leader at any moment never makes a Pod out of turn', async (t)
   for (const moment of l.seen) t.true((moment.match(/\d(?!\+)/g) ?? []).length <= 1, moment);
 });
 
-test('Pods without an owner are taken in by name and labels, and let go when they lose them', async (t) => {
+test('a StatefulSet adopts orphaned Pods with a matching name and labels, and releases Pods that lose the labels', async (t) => {
   const l = await lab();
   await l.create();
   await l.plane.pass(5_000);
@@ -423,7 +423,7 @@ test('Pods without an owner are taken in by name and labels, and let go when the
   );
 });
 
-test('a hundred Pods at once are few proposals', async (t) => {
+test('a Parallel StatefulSet creates a hundred Pods in few Raft proposals', async (t) => {
   const l = await lab();
   l.plane.kubelet.readyAfterMs = undefined;
   const before = l.plane.replica.counts.proposed;
@@ -433,7 +433,7 @@ test('a hundred Pods at once are few proposals', async (t) => {
   t.true(l.plane.replica.counts.proposed - before < 30, `${l.plane.replica.counts.proposed - before} proposals`);
 });
 
-test('an unready Pod of the newest template holds the rest of the update back', async (t) => {
+test("an unready Pod of the newest template blocks the rest of a StatefulSet's update", async (t) => {
   const l = await lab();
   await l.create();
   await l.plane.pass(5_000);

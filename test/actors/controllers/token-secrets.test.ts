@@ -1,4 +1,6 @@
-/** Secrets of type kubernetes.io/service-account-token: filled, and gone with their account. */
+/**
+ * Checks that Secrets of type kubernetes.io/service-account-token are populated, and deleted with their ServiceAccount.
+ */
 import test from 'ava';
 import type { Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
 import { SECRETS, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
@@ -29,7 +31,7 @@ async function read(plane: ControlPlane, name = 'ci-token'): Promise<Secret | un
   return items.find(({ metadata }) => metadata.name === name);
 }
 
-test('it has the token of the account, its namespace and the root; the token is good until the Secret goes', async (t) => {
+test('a service account token Secret gets a token, the namespace and the root CA, and the token is valid until the Secret is deleted', async (t) => {
   const plane = await running();
   const account = await plane.run(plane.admin.get<ServiceAccount>(SERVICE_ACCOUNTS, 'ci', { namespace: 'default' }));
   await plane.run(plane.admin.create(SECRETS, secretFor('ci')));
@@ -42,7 +44,7 @@ test('it has the token of the account, its namespace and the root; the token is 
     await plane.run(plane.registry.judgeToken?.(atob(data['token'] ?? ''), []) as Promise<object>);
   t.like(await judge(), { ok: true, identity: { user: 'system:serviceaccount:default:ci' } });
 
-  // What was removed from it comes back, with the same token.
+  // A key that is removed from the Secret is restored, and the token does not change.
   const emptied = { data: { 'ca.crt': null } };
   await plane.run(plane.admin.patch(SECRETS, 'ci-token', { type: 'merge', body: emptied }, { namespace: 'default' }));
   await plane.pass(1_000);
@@ -52,7 +54,7 @@ test('it has the token of the account, its namespace and the root; the token is 
   t.like(await judge(), { ok: false });
 });
 
-test('it goes with its account, and one for no account goes at once', async (t) => {
+test('a token Secret is deleted with its ServiceAccount, and at once if the ServiceAccount does not exist', async (t) => {
   const plane = await running();
   await plane.run(plane.admin.create(SECRETS, secretFor('ci')));
   await plane.run(plane.admin.create(SECRETS, secretFor('nobody', 'lost')));

@@ -1,4 +1,4 @@
-/** The table of kinds that nothing acts on (src/api/kinds.ts), against the control loops that there are. */
+/** Checks the table of kinds that are stored but not acted on (src/api/kinds.ts) against the controllers that exist. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
@@ -7,9 +7,12 @@ import type { KubeObject } from '#src/api/object.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 
-/** Longer than any loop needs to begin with a new object; a CronJob of every minute is due. */
+/** Longer than any controller needs to react to a new object, and long enough for an every-minute CronJob to run. */
 const PATIENCE_MS = 65_000;
-/** Of those with a status: other parts than the control loops keep it, or it needs none. */
+/**
+ * The kinds whose status is maintained by something other than the controllers, or needs no maintenance, each with the
+ * reason.
+ */
 const KEPT_ELSEWHERE: Record<string, string> = {
   pods: 'scheduler and kubelet',
   nodes: 'its kubelet',
@@ -24,10 +27,10 @@ const KEPT_ELSEWHERE: Record<string, string> = {
   'prioritylevelconfigurations.flowcontrol.apiserver.k8s.io': 'fair queueing in the API server',
 };
 
-/** Of a node, which is approved at once. */
+/** A node's certificate signing request, which is approved automatically. */
 const REQUEST = readFileSync(new URL('../../fixtures/signing-requests/node.pem', import.meta.url)).toString('base64');
 
-/** Where the common example leaves nothing to do. */
+/** Overrides for the kinds whose shared example object would give the controller nothing to do. */
 const BUSY: Record<string, object> = {
   'certificates.k8s.io/v1 CertificateSigningRequest': {
     spec: {
@@ -56,7 +59,7 @@ const stored = KINDS.filter(
   (kind) => kind.verbs.includes('create') && kind.verbs.includes('get') && kind.storedAs.apiVersion === kind.apiVersion,
 );
 
-test('the table names kinds that there are, and whoever makes one is told', (t) => {
+test('the UNATTENDED table names only existing kinds, and creating such a kind returns a warning', (t) => {
   for (const name of Object.keys(UNATTENDED))
     t.true(
       stored.some((kind) => nameOf(kind) === name),
@@ -68,7 +71,7 @@ test('the table names kinds that there are, and whoever makes one is told', (t) 
   t.deepEqual(unattendedWarnings({ group: 'apps', resource: 'deployments', kind: 'Deployment' }), []);
 });
 
-test('the control loops act on every kind with a status that the table does not name, and on none that it names', async (t) => {
+test('the controllers act on every kind with a status that is not in the UNATTENDED table, and on none that is', async (t) => {
   const plane = await controlPlane({}, { checkApiService: async () => await Promise.resolve('nobody answers') });
   const { admin } = plane;
   plane.replica.setTerm(1);
@@ -88,7 +91,7 @@ test('the control loops act on every kind with a status that the table does not 
     made.set(nameOf(kind), await plane.run(admin.create(kind, object as KubeObject, place)));
   }
   await plane.pass(PATIENCE_MS);
-  // What a loop makes of an object belongs to it.
+  // An object that a controller creates for another object names it as its owner.
   const owners = new Set<string>();
   for (const kind of stored) {
     const { items } = await plane.run(admin.list<KubeObject>(kind));
@@ -107,7 +110,7 @@ test('the control loops act on every kind with a status that the table does not 
   t.deepEqual(wrong, [], 'correct src/api/kinds.ts');
 });
 
-test('what would act on the nodes does not, either: no part of a node asks for these kinds', (t) => {
+test('no node component refers to a kind in the UNATTENDED table', (t) => {
   const root = fileURLToPath(new URL('../../../src/', import.meta.url));
   for (const folder of ['network', 'kubelet', 'node', 'drivers']) {
     const files = readdirSync(root + folder, { recursive: true, encoding: 'utf8' }).filter((file) =>

@@ -75,7 +75,7 @@ async function lab() {
   };
 }
 
-test('a claim takes the smallest volume that serves it, and both say so', async (t) => {
+test('a PersistentVolumeClaim binds to the smallest matching PersistentVolume, and both record the binding', async (t) => {
   const l = await lab();
   await l.addVolume('large', '10Gi');
   await l.addVolume('small', '1Gi');
@@ -97,7 +97,7 @@ test('a claim takes the smallest volume that serves it, and both say so', async 
   t.is((await l.volume('large')).status?.phase, 'Available');
 });
 
-test('claims that want the same volume at the same time get one each, or wait', async (t) => {
+test('claims that compete for the same PersistentVolume each get a different volume, or stay Pending', async (t) => {
   const l = await lab();
   await l.addVolume('one', '1Gi');
   await l.addVolume('two', '2Gi');
@@ -115,7 +115,7 @@ test('claims that want the same volume at the same time get one each, or wait', 
   t.is((await l.claim(left?.metadata.name ?? '')).spec?.volumeName, 'three');
 });
 
-test('selector, volumeName and claimRef say which volume it is', async (t) => {
+test("a claim's selector and volumeName and a volume's claimRef restrict which PersistentVolume is bound", async (t) => {
   const l = await lab();
   await l.addVolume('plain', '1Gi');
   await l.addVolume('labelled', '2Gi', {}, { disk: 'ssd' });
@@ -134,7 +134,7 @@ test('selector, volumeName and claimRef say which volume it is', async (t) => {
   ]);
 });
 
-test('a volume is made on the node of the first Pod, and with Delete it goes after the claim', async (t) => {
+test("a WaitForFirstConsumer volume is provisioned on the first Pod's node, and reclaim policy Delete removes it after the claim", async (t) => {
   const l = await lab();
   await l.addNode('n1');
   await l.addClass('local-path');
@@ -175,7 +175,7 @@ test('a volume is made on the node of the first Pod, and with Delete it goes aft
   t.deepEqual(await l.volumes(), [], 'which nobody waits for when the node is gone');
 });
 
-test('a volume whose claim is not seen for a long time keeps its data; one that was made in vain goes', async (t) => {
+test('a PersistentVolume is kept while its claim is missing from a stale cache, and a redundantly provisioned one is deleted', async (t) => {
   const l = await lab();
   l.behind.add('persistentvolumeclaims');
   await l.addClaim('data', '1Gi', { storageClassName: 'local-path', volumeName: 'v' });
@@ -203,7 +203,7 @@ test('a volume whose claim is not seen for a long time keeps its data; one that 
   );
 });
 
-test('with Retain a volume stays, and is free for others once claimRef is removed', async (t) => {
+test('a PersistentVolume with Retain outlives its claim, and becomes Available once claimRef is removed', async (t) => {
   const l = await lab();
   await l.addVolume('v', '1Gi');
   await l.addClaim('first', '1Gi');
@@ -220,7 +220,7 @@ test('with Retain a volume stays, and is free for others once claimRef is remove
   t.is((await l.volume('w')).status?.phase, 'Available');
 });
 
-test('what cannot be made is told with its reason', async (t) => {
+test('a claim that cannot be provisioned gets an Event with the reason', async (t) => {
   const l = await lab();
   await l.addNode('n1');
   await l.addClass('local-path');
@@ -241,7 +241,7 @@ test('what cannot be made is told with its reason', async (t) => {
   t.regex((await l.notes('asked')).at(-1) ?? '', /^ExternalProvisioning: /);
 });
 
-test('a volume that a Pod describes whole gets a claim, which goes with the Pod; a stranger is never taken', async (t) => {
+test('a generic ephemeral volume gets a claim that is deleted with the Pod, and an unrelated claim of that name is not adopted', async (t) => {
   const plane = await controlPlane();
   const { admin, run, pass, controllers } = plane;
   controllers.start(1);
@@ -280,7 +280,7 @@ test('a volume that a Pod describes whole gets a claim, which goes with the Pod;
   );
 });
 
-test('a waiting claim without a class gets the default class that comes later, unless it asked for none', async (t) => {
+test('a pending claim without a class gets a default StorageClass created later, unless its storageClassName is empty', async (t) => {
   const l = await lab();
   await l.addClaim('open', '1Gi', { storageClassName: undefined });
   await l.addClaim('none', '1Gi');

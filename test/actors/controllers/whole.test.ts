@@ -1,4 +1,7 @@
-/** The loops and the scheduler together: from a Deployment to endpoints, through the loss of a node and of the leader. */
+/**
+ * Tests the controllers and the scheduler together, from a Deployment to its endpoints, through the loss of a node and
+ * of the leader.
+ */
 import test from 'ava';
 import { formatMicroTime, formatTime } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -75,7 +78,7 @@ const service = {
   spec: { selector: { app: 'web' }, ports: [{ port: 80 }] },
 };
 
-test('a node dies: its Pods leave the endpoints, are replaced elsewhere, and the Deployment is whole again', async (t) => {
+test('when a node dies, its Pods leave the endpoints and are replaced elsewhere, and the Deployment recovers all replicas', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   await c.run(c.admin.create(SERVICES, service));
   await c.run(c.admin.create(DEPLOYMENTS, web(6)));
@@ -100,7 +103,7 @@ test('a node dies: its Pods leave the endpoints, are replaced elsewhere, and the
   t.is((await c.endpoints()).filter(({ conditions }) => conditions?.ready).length, 6);
 });
 
-test('two hundred Pods cost few commits: they are made, bound and reported in batches', async (t) => {
+test('two hundred Pods are created, bound and reported in batches, in few commits', async (t) => {
   const c = await cluster(['n1', 'n2', 'n3']);
   c.kubelet.readyAfterMs = undefined;
   const before = c.replica.counts.proposed;
@@ -112,7 +115,7 @@ test('two hundred Pods cost few commits: they are made, bound and reported in ba
   t.true(commits < 40, `${commits} commits`);
 });
 
-test('a leader is lost in the middle of a rollout; the next one, on another node, goes on from what is stored', async (t) => {
+test('after a leader change in the middle of a rollout, the new leader on another node finishes it from the stored state', async (t) => {
   const c = await cluster(['n1', 'n2']);
   const random = createSimRandom(createPrng(12));
   const client = c.registry.clientFor({ user: 'system:kube-controller-manager', groups: ['system:authenticated'] });
@@ -126,7 +129,7 @@ test('a leader is lost in the middle of a rollout; the next one, on another node
   const half = await c.pods();
   t.true(half.some((pod) => pod.spec?.containers[0]?.image === 'next'));
   t.true(half.some((pod) => pod.spec?.containers[0]?.image === 'i'));
-  // The old leader does not know yet: its writes are refused by their term.
+  // The old leader has not noticed the new term yet, so its writes are rejected as stale.
   c.replica.setTerm(2);
   other.start(2);
   c.scheduler.start(2);

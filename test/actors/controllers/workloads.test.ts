@@ -43,7 +43,7 @@ const setImage = (plane: ControlPlane, name: string, image: string) =>
     ),
   );
 
-test('a Deployment gets a ReplicaSet, its Pods, a status and a revision, and its actors are dropped', async (t) => {
+test('a new Deployment gets a ReplicaSet, Pods, a status and a revision, and its actors are dropped once it settles', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.pass(1_000);
@@ -71,7 +71,7 @@ test('a Deployment gets a ReplicaSet, its Pods, a status and a revision, and its
   t.deepEqual(plane.controllers.listActors(), []);
 });
 
-test('a changed template rolls out within surge and unavailability, and undo brings the old ReplicaSet back', async (t) => {
+test('a Deployment rolls out a changed template within maxSurge and maxUnavailable, and a rollback reuses the old ReplicaSet', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 4)));
@@ -104,7 +104,7 @@ test('a changed template rolls out within surge and unavailability, and undo bri
   t.is((await get(plane, 'web')).metadata.annotations?.['deployment.kubernetes.io/revision'], '3');
 });
 
-test('scaling changes the size without a new revision, and events tell of it', async (t) => {
+test('scaling a Deployment creates no new revision and is reported in Events', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 2)));
@@ -126,7 +126,7 @@ test('scaling changes the size without a new revision, and events tell of it', a
   t.true(events.some((event) => event.message === `Scaled down replica set ${set?.metadata.name} from 5 to 1`));
 });
 
-test('Recreate ends every old Pod before the first new one', async (t) => {
+test('a Recreate Deployment removes every old Pod before it creates the first new one', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 3, 'web:1', { strategy: { type: 'Recreate' } })));
@@ -146,12 +146,12 @@ test('Recreate ends every old Pod before the first new one', async (t) => {
   t.is((await podsOf(plane, 'web')).filter((pod) => pod.spec?.containers[0]?.image === 'web:2').length, 3);
 });
 
-test('Recreate waits for Pods that were made just before, also where they are not seen yet', async (t) => {
+test('a Recreate Deployment waits for just-created old Pods that are not yet in the informer cache', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.pass(500);
   const web = deployment('web', 3, 'web:1', { strategy: { type: 'Recreate' } });
-  // On a node, where they take their time to end.
+  // The Pods are bound to a node, so they terminate gracefully instead of vanishing at once.
   Object.assign(web.spec?.template.spec ?? {}, { nodeName: 'n1' });
   plane.behind.add('pods');
   await plane.run(plane.admin.create(DEPLOYMENTS, web));
@@ -168,7 +168,7 @@ test('Recreate waits for Pods that were made just before, also where they are no
   t.deepEqual(await images(), ['web:2', 'web:2', 'web:2']);
 });
 
-test('a rollout that makes no progress says so at its deadline, and its actor says what it waits for', async (t) => {
+test('a stalled rollout reports ProgressDeadlineExceeded at its deadline, and its actor shows what it waits for', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   plane.kubelet.readyAfterMs = undefined;
@@ -190,7 +190,7 @@ test('a rollout that makes no progress says so at its deadline, and its actor sa
   t.false(isConditionTrue(web.status?.conditions, 'Available'));
 });
 
-test('a paused Deployment takes sizes but no templates; resumed, it rolls', async (t) => {
+test('a paused Deployment scales but does not roll out a new template until it is resumed', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 2)));
@@ -210,7 +210,7 @@ test('a paused Deployment takes sizes but no templates; resumed, it rolls', asyn
   t.true((await podsOf(plane, 'web')).every((pod) => pod.spec?.containers[0]?.image === 'web:2'));
 });
 
-test('a lost Pod is replaced, an orphan adopted, a relabelled one let go', async (t) => {
+test('a ReplicaSet replaces a deleted Pod, adopts an orphan and releases a relabelled Pod', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 2)));
@@ -242,7 +242,7 @@ test('a lost Pod is replaced, an orphan adopted, a relabelled one let go', async
   t.is(pods.length, 2, 'adopting one too many, it deletes one');
 });
 
-test('duties wait for leadership and end with it', async (t) => {
+test('controllers act only while their node is the leader, and writes from an old term are rejected', async (t) => {
   const plane = await controlPlane();
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 2)));
   await plane.pass(3_000);
@@ -260,7 +260,7 @@ test('duties wait for leadership and end with it', async (t) => {
   t.true((await podsOf(plane, 'web')).every((pod) => pod.spec?.containers[0]?.image === 'web:2'));
 });
 
-test('a Deployment made again adopts the ReplicaSet its predecessor left behind', async (t) => {
+test('a re-created Deployment adopts the ReplicaSet that its predecessor orphaned', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.run(plane.admin.create(DEPLOYMENTS, deployment('web', 2)));
@@ -278,11 +278,11 @@ test('a Deployment made again adopts the ReplicaSet its predecessor left behind'
   t.is((await get(plane, 'web')).status?.availableReplicas, 2);
 });
 
-test('Pods that are refused show in ReplicaFailure and are tried again with back-off', async (t) => {
+test('rejected Pods appear in the ReplicaFailure condition and are retried with backoff', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   const refused = deployment('web', 3);
-  // Passes as a template; refused when the Pod is made, since no such class exists.
+  // The template is valid, but its Pods are rejected because the PriorityClass does not exist.
   if (refused.spec?.template.spec !== undefined) refused.spec.template.spec.priorityClassName = 'missing';
   await plane.run(plane.admin.create(DEPLOYMENTS, refused));
   await plane.pass(4_000);
@@ -301,7 +301,7 @@ test('Pods that are refused show in ReplicaFailure and are tried again with back
   t.is((await podsOf(plane, 'web')).length, 3);
 });
 
-test('what is being deleted makes and takes no Pods any more, but says how many there are', async (t) => {
+test('a terminating Deployment and ReplicaSet no longer create or adopt Pods, but still report their counts', async (t) => {
   const plane = await controlPlane();
   plane.controllers.start(1);
   await plane.pass(1_000);

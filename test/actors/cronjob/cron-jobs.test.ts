@@ -23,7 +23,7 @@ async function running(spec: Partial<CronJobSpec>): Promise<ControlPlane> {
     spec: { schedule: '*/10 * * * *', jobTemplate, ...spec },
   };
   await plane.run(plane.admin.create(CRON_JOBS, cronJob));
-  // To just after a time that is due.
+  // Advances the clock to just after the next scheduled time.
   const tenMs = 600_000;
   await plane.pass(tenMs - (plane.clock.wallMs() % tenMs) + 2_000);
   return plane;
@@ -56,7 +56,7 @@ async function end(plane: ControlPlane, job: Job | undefined, type: 'Complete' |
   await plane.pass(1_000);
 }
 
-test('a Job at each time of the schedule, named after it; its status tells of them', async (t) => {
+test('a CronJob creates a Job at each scheduled time, named after that time, and tracks it in its status', async (t) => {
   const plane = await running({});
   const [first, ...more] = await jobsOf(plane);
   t.deepEqual(more, []);
@@ -73,7 +73,7 @@ test('a Job at each time of the schedule, named after it; its status tells of th
   t.true((await reasons(plane)).includes('SawCompletedJob'));
 });
 
-test('of ended Jobs three that succeeded and one that failed are kept', async (t) => {
+test('a CronJob keeps three succeeded Jobs and one failed Job by default', async (t) => {
   const plane = await running({});
   for (const type of ['Complete', 'Failed', 'Complete', 'Complete', 'Failed', 'Complete'] as const) {
     await end(plane, (await jobsOf(plane)).at(-1), type);
@@ -89,7 +89,7 @@ for (const [concurrencyPolicy, want] of [
   ['Forbid', [0]],
   ['Replace', [1]],
 ] as const) {
-  test(`while one runs and the next is due: ${concurrencyPolicy}`, async (t) => {
+  test(`a CronJob that is due while its last Job still runs follows concurrencyPolicy ${concurrencyPolicy}`, async (t) => {
     const plane = await running({ concurrencyPolicy });
     const [first] = await jobsOf(plane);
     const firstAt = Number(first?.metadata.name?.split('-').at(-1));
@@ -105,7 +105,7 @@ for (const [concurrencyPolicy, want] of [
   });
 }
 
-test('missed times: the newest is made up for, unless its deadline is past; nothing happens while it is suspended', async (t) => {
+test('a CronJob runs the latest missed time unless startingDeadlineSeconds has passed, and runs nothing while suspended', async (t) => {
   for (const [startingDeadlineSeconds, want] of [
     [undefined, 2],
     [60, 1],
@@ -125,10 +125,10 @@ test('missed times: the newest is made up for, unless its deadline is past; noth
   }
 });
 
-test('after a night in which the machine slept, what was due is made up for within a minute', async (t) => {
+test('a CronJob that was due while the machine slept runs within a minute of waking', async (t) => {
   const plane = await running({ schedule: '0 3 * * *' });
   t.deepEqual(await jobsOf(plane), []);
-  // Timers stand still while a machine sleeps; the clock on the wall does not.
+  // Timers stop while a machine sleeps, but the wall clock keeps running.
   plane.clock.jumpWall(24 * 3_600_000);
   await plane.pass(61_000);
   t.is((await jobsOf(plane)).length, 1);
@@ -143,19 +143,19 @@ const times: [string, string, string, string | undefined][] = [
   ['@every 90s', 'UTC', '2026-01-01T00:00:10Z', '2026-01-01T00:01:40Z'],
   ['30 9 * * *', 'Asia/Kolkata', '2026-01-01T00:00:00Z', '2026-01-01T04:00:00Z'],
   ['0 9 * * 1', 'America/New_York', '2026-03-06T15:00:00Z', '2026-03-09T13:00:00Z'],
-  // 02:30 is not on that day; and 01:30 is there twice.
+  // Daylight saving changes in Berlin: 02:30 is skipped in March and occurs twice in October.
   ['30 2 * * *', 'Europe/Berlin', '2026-03-28T12:00:00Z', '2026-03-30T00:30:00Z'],
   ['30 2 * * *', 'Europe/Berlin', '2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'],
   ['0 0 * * *', 'America/Santiago', '2026-09-05T12:00:00Z', '2026-09-07T03:00:00Z'],
 ];
 for (const [schedule, zone, after, want] of times) {
-  test(`${schedule} in ${zone} after ${after}`, (t) => {
+  test(`nextCronTime finds the next run of ${schedule} in ${zone} after ${after}`, (t) => {
     const next = nextCronTime(parseCron(schedule), Date.parse(after), zone);
     t.is(next === undefined ? undefined : formatTime(next), want);
   });
 }
 
-test('the newest of thousands of missed times is found without a look at each', (t) => {
+test('a CronJob finds the latest of thousands of missed times without computing each one', (t) => {
   const nowMs = Date.parse('2026-07-01T12:30:00Z');
   const metadata = { name: 'nightly', ...place, uid: 'u', creationTimestamp: '2026-01-01T00:00:00Z' };
   const { prototype } = Temporal.Instant;
@@ -182,7 +182,7 @@ test('the newest of thousands of missed times is found without a look at each', 
   t.true(looks > 0 && looks < 5_000, `${looks} times were looked at`);
 });
 
-test('a Job says when it was due in the time zone of its schedule; the status of the CronJob is in UTC', (t) => {
+test("a Job's scheduled-time annotation uses the CronJob's time zone, and lastScheduleTime uses UTC", (t) => {
   const nowMs = Date.parse('2026-01-01T12:00:30Z');
   for (const [timeZone, at] of [
     [undefined, '2026-01-01T12:00:00Z'],
@@ -200,14 +200,14 @@ test('a Job says when it was due in the time zone of its schedule; the status of
   }
 });
 
-test('however its letters are written, a time zone is the same', (t) => {
+test('nextCronTime matches time zone names case-insensitively', (t) => {
   const times = ['Pacific/Apia', 'pacific/apia', 'PACIFIC/Apia'].map((zone) =>
     nextCronTime(parseCron('0 3 * * *'), 0, zone),
   );
   t.deepEqual([...new Set(times)], [Date.parse('1970-01-01T14:00:00Z')]);
 });
 
-test('a Job of somebody else that has the name of a time is left alone, and not tried for again and again', async (t) => {
+test('a CronJob skips a scheduled time whose Job name is taken by an unrelated Job, without retrying', async (t) => {
   const plane = await running({ suspend: true });
   const minutes = Math.floor(plane.clock.wallMs() / 600_000) * 10;
   const theirs = { apiVersion: 'batch/v1', kind: 'Job', metadata: { name: `nightly-${minutes}`, ...place } };
@@ -221,7 +221,7 @@ test('a Job of somebody else that has the name of a time is left alone, and not 
   t.is((await jobsOf(plane)).length, 2);
 });
 
-test('the schedule goes on after the clock was 20 days ahead, with a warning, and the Job of that time goes first', async (t) => {
+test('a CronJob resumes with a warning after the clock was 20 days ahead, and prunes the Job from the future first', async (t) => {
   const aheadMs = 20 * 86_400_000;
   const plane = await running({ successfulJobsHistoryLimit: 2 });
   await end(plane, (await jobsOf(plane))[0], 'Complete');

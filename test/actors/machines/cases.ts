@@ -1,4 +1,7 @@
-/** What each controller's machine must decide, as rows: the facts, and the state, intents and timer that follow. */
+/**
+ * Test cases for each controller's state machine. A row has the observed inputs and the expected state, intents and
+ * timer.
+ */
 import { deploymentFacts, type DeploymentInput } from '#actors/deployment/facts.ts';
 import { jobFacts, type JobFacts } from '#actors/job/facts.ts';
 import type { NodeFacts } from '#actors/node/life.ts';
@@ -17,7 +20,7 @@ export interface Case {
   /** The intent that was refused before this observation. */
   refused?: string;
   state: string;
-  /** The intents of all steps that follow from the observation; each with the fields that matter. */
+  /** The expected intents of all steps that follow the observation, each with only the fields to compare. */
   intents: object[];
   wakeAfterMs?: number;
 }
@@ -78,7 +81,7 @@ const templateOf = (image: string) => ({
   spec: { containers: [{ name: 'c', image }] },
 });
 
-/** `new` has the Deployment's template. */
+/** Builds a ReplicaSet. With the image `new` it has the Deployment's current template. */
 function setOf(
   image: 'new' | 'old',
   replicas: number,

@@ -1,4 +1,6 @@
-/** The controllers' machines against the rows of cases.ts, and the proof that those rows need every transition. */
+/**
+ * Runs the controllers' state machines against the rows of cases.ts, and checks that those rows cover every transition.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { type AnyMachineSnapshot, type AnyStateMachine, createMachine } from 'xstate';
@@ -17,7 +19,7 @@ const refusal = (intent: string, isStale = false): LifecycleEvent => ({
 });
 const RETRY: LifecycleEvent = { type: 'TIMER.retry' };
 
-/** Plays a row as the host does, with every intent accepted. */
+/** Runs a row as the actor host would, with every intent succeeding. */
 function play(machine: AnyStateMachine, { facts, refused, intents: wanted }: Case): object {
   const stepper = new MachineStepper(machine);
   let snapshot = stepper.initial;
@@ -34,7 +36,7 @@ function play(machine: AnyStateMachine, { facts, refused, intents: wanted }: Cas
 
 const outcomeOf = ({ state, intents, wakeAfterMs }: Case): object => ({ state, intents, wakeAfterMs });
 
-/** The value without the fields that the shape does not name. */
+/** Returns `value` with only the fields that `shape` has. */
 function project(value: unknown, shape: unknown): unknown {
   if (Array.isArray(value) && Array.isArray(shape)) return value.map((one, at) => project(one, shape[at]));
   if (!(value instanceof Object && shape instanceof Object)) return value;
@@ -43,7 +45,7 @@ function project(value: unknown, shape: unknown): unknown {
   );
 }
 
-/** Two refusals and a success, as `state failures timer intents` after each event. */
+/** Runs two rejected writes and a success, and returns `state failures timer intents` after each event. */
 function playBackoff(machine: AnyStateMachine, { facts: own }: Case): string[] {
   const facts = { ...own, status: {} };
   const done: LifecycleEvent = { type: 'DONE', facts, intents: [] };
@@ -73,7 +75,7 @@ interface NodeConfig {
   states?: Record<string, NodeConfig>;
 }
 
-/** The configuration without one transition, for each transition of it. */
+/** Yields one variant of the machine configuration per transition, with that transition removed. */
 function* withoutOne(config: NodeConfig, name: string): Generator<[removed: string, config: NodeConfig]> {
   const { on = {}, always = [], states = {} } = config;
   for (const at of always.keys()) yield [`${name}: choice ${at + 1}`, { ...config, always: always.toSpliced(at, 1) }];
@@ -87,7 +89,7 @@ function* withoutOne(config: NodeConfig, name: string): Generator<[removed: stri
       yield [removed, { ...config, states: { ...states, [key]: changed } }];
 }
 
-test('every machine of a controller has rows', (t) => {
+test("every controller's state machine has test cases in cases.ts", (t) => {
   t.deepEqual(new Set(Object.keys(CASES).map((kind) => MACHINES[kind])), new Set(Object.values(MACHINES)));
 });
 
@@ -96,7 +98,7 @@ for (const [kind, cases] of Object.entries(CASES)) {
 
   for (const row of cases) test(`${kind}: ${row.title}`, (t) => void t.deepEqual(play(machine, row), outcomeOf(row)));
 
-  test(`${kind}: a back-off grows, writes only the status, and ends with a success`, (t) => {
+  test(`${kind}: the backoff grows with each failure, only the status is written meanwhile, and a success resets it`, (t) => {
     t.deepEqual(playBackoff(machine, cases[0]!), BACKOFF);
   });
 
@@ -127,13 +129,13 @@ for (const [kind, cases] of Object.entries(CASES)) {
     return paths.map(({ state }) => state as AnyMachineSnapshot);
   };
 
-  test(`${kind}: xstate finds a path to every state, and none ends in a choice`, (t) => {
+  test(`${kind}: xstate finds a path to every state, and no path stops in a transient state`, (t) => {
     const states = Object.values(machine.states).filter(({ always }) => always === undefined);
     const reached = new Set(reachable().map(({ value }) => value as string));
     t.deepEqual([...reached].toSorted(), states.map(({ key }) => key).toSorted());
   });
 
-  test(`${kind}: without refusals, the decision is that of a new leader, whatever the state was`, (t) => {
+  test(`${kind}: without failures, the machine makes the same decision from every state as from the initial state`, (t) => {
     const stepper = new MachineStepper(machine);
     const decide = (from: AnyMachineSnapshot, event: LifecycleEvent): unknown => {
       const { snapshot, intents, wakeAfterMs } = stepper.step(from, event);
@@ -144,7 +146,7 @@ for (const [kind, cases] of Object.entries(CASES)) {
   });
 }
 
-test('the plans of a Job and a Deployment are those of their machines, under the names that programs know', (t) => {
+test("planJob and planSteps return their machines' decisions under the public state names", (t) => {
   const now = { nowMs: 0, steadyMs: 0 };
   t.like(planJob({ job: { metadata: {}, spec: { template: {} } }, pods: [] }, now), {
     state: 'scaling',

@@ -1,4 +1,7 @@
-/** Every transition of the machines of Pods and containers. Each pair of a state and an event is tried, so none can be removed. */
+/**
+ * Tests every transition of the Pod and container state machines. Each pair of state and event is tried, so removing
+ * any transition fails a test.
+ */
 import test from 'ava';
 import { type AnyMachineSnapshot, type AnyStateMachine, transition } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
@@ -24,7 +27,7 @@ const POD: Table = {
   gone: {},
 };
 
-/** With the restart policy OnFailure. */
+/** The state that follows each exit code under the restart policy OnFailure. */
 const EXITS = { 'EXITED 0': 'done', 'EXITED 1': 'backoff' };
 const RETRIES = { 'TIMER.backoff': 'creating', CHANGED: 'creating', STOP: 'done' };
 const CONTAINER: Table = {
@@ -55,7 +58,7 @@ for (const [machine, table, context] of MACHINES) {
     return { type, exitCode: Number(exitCode), atMs: 0, reason: '', message: '' };
   };
 
-  test(`${machine.id}: each event leads from each state to the state in the table, or changes nothing`, (t) => {
+  test(`${machine.id}: every event in every state leads to the state in the expected table, or changes nothing`, (t) => {
     const rows = Object.keys(machine.states).map((value) => {
       const targets = names.map((name) => {
         const [after] = transition(machine, machine.resolveState({ value, context }), eventOf(name));

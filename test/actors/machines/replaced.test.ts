@@ -1,4 +1,4 @@
-/** Lifecycles whose guards, actions or delays come from a module. */
+/** Tests lifecycles whose guards, actions or delays are replaced by a user's module. */
 import test from 'ava';
 import { machinesFrom } from '#actors/lifecycles.ts';
 import type { Situation } from '#actors/machine.ts';
@@ -9,7 +9,7 @@ import { controlPlane } from '#test/support/control-plane.ts';
 
 const namespace = 'default';
 
-/** A ReplicaSet of five Pods under a replaced lifecycle, after `ms`. */
+/** Runs a ReplicaSet of five Pods under a replaced lifecycle, and returns the outcome after `ms`. */
 async function replicaSetWith(sections: object, { ms = 1000, podSpec = {} } = {}) {
   const faults: string[] = [];
   let refusals = 0;
@@ -32,12 +32,12 @@ async function replicaSetWith(sections: object, { ms = 1000, podSpec = {} } = {}
 
 const REFUSED = { priorityClassName: 'missing' };
 
-test('a replaced guard changes what the controller does', async (t) => {
+test('a replaced lifecycle guard changes what the ReplicaSet controller does', async (t) => {
   t.like(await replicaSetWith({}), { pods: 5 });
   t.like(await replicaSetWith({ guards: { hasTooFewPods: () => false } }), { pods: 0, view: { state: 'settled' } });
 });
 
-test('a replaced action gives the intent that is carried out', async (t) => {
+test('the ReplicaSet controller carries out the intent that a replaced lifecycle action returns', async (t) => {
   const createPods = ({ event }: Situation<ReplicaSetFacts>) =>
     event.facts.missing === 5 ? { kind: 'createPods', count: 2 } : undefined;
   t.like(await replicaSetWith({ actions: { createPods } }), {
@@ -46,14 +46,15 @@ test('a replaced action gives the intent that is carried out', async (t) => {
   });
 });
 
-test('a replaced delay is the timer of the back-off', async (t) => {
+test("a replaced lifecycle delay sets the ReplicaSet controller's retry backoff", async (t) => {
   const options = { ms: 3500, podSpec: REFUSED };
-  // The burst of five, and then one Pod for each retry: after 0.2, 0.6, 1.4 and 3 s, or after 2 s.
+  // The first attempt creates five Pods and each retry one. Retries come after 0.2, 0.6, 1.4 and 3 s by default, and
+  // after 2 s with the replaced delay.
   t.like(await replicaSetWith({}, options), { refusals: 5 + 4 });
   t.like(await replicaSetWith({ delays: { retry: 2000 } }, options), { refusals: 5 + 1 });
 });
 
-test('an actor shows its last decision, and a new state also under the name that programs know', async (t) => {
+test("an actor's view shows the guards and actions of its last decision, and both the lifecycle and the public state name", async (t) => {
   const { view } = await replicaSetWith({}, { podSpec: REFUSED });
   t.like(view, { state: 'backingOff', guards: ['hasTooFewPods', 'shouldStartSlowly'], actions: ['createBatch'] });
   t.like(view?.transitions.at(-1), { from: 'scalingUp', lifecycleFrom: 'rampingUp', to: 'backingOff' });
@@ -71,7 +72,7 @@ for (const [sections, why] of [
   [{ actions: { createPods: () => ({ kind: 'createPods', count: 1e9 }) } }, /the count of createPods is from 1 to 500/],
   [{ delays: { untilAvailable: () => Number.NaN } }, /returned NaN; it must return a number of milliseconds/],
 ] as const) {
-  test(`a module's mistake is reported, and nothing is written: ${why.source}`, async (t) => {
+  test(`a bug in a lifecycle module is reported and no Pod is created: ${why.source}`, async (t) => {
     const { faults, pods } = await replicaSetWith(sections);
     t.regex(faults[0] ?? '', why);
     t.is(pods, 0);
@@ -86,7 +87,7 @@ for (const [exported, message] of [
   [{ Job: { guards: { isFinished: true } } }, /Job.guards.isFinished is true; it must be a function/],
   [{ Job: { delays: { retry: '1s' } } }, /Job.delays.retry is '1s'; it must be a function, or a number/],
 ] as const) {
-  test(`a module is refused when it is loaded: ${message.source}`, (t) => {
+  test(`an invalid lifecycle module is rejected when it is loaded: ${message.source}`, (t) => {
     t.throws(() => machinesFrom(exported), { code: 'LAB_LIFECYCLE', message });
   });
 }

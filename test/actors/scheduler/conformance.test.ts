@@ -1,6 +1,6 @@
 /**
- * What Kubernetes' end-to-end tests of scheduling check (test/e2e/scheduling: predicates, preemption, priorities, limits),
- * with nodes and Pods that are only objects, in virtual time.
+ * Repeats the checks of Kubernetes' scheduling e2e tests (test/e2e/scheduling: predicates, preemption, priorities,
+ * limits) in virtual time, with Nodes and Pods that exist only as API objects.
  */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
@@ -28,7 +28,7 @@ const port = (hostPort: number, hostIP?: string, protocol = 'TCP'): PodWish => (
   },
 });
 
-test('NodeSelector is respected, if matching and if not matching', async (t) => {
+test('the scheduler binds a Pod to a node that matches its nodeSelector, and leaves it pending if none does', async (t) => {
   const l = await lab({ a: {}, b: { labels: { disk: 'ssd' } } });
   await l.addPod('yes', { spec: { nodeSelector: { disk: 'ssd' } } });
   await l.addPod('no', { spec: { nodeSelector: { disk: 'tape' } } });
@@ -40,7 +40,7 @@ test('NodeSelector is respected, if matching and if not matching', async (t) => 
   );
 });
 
-test('resource limits of pods that are allowed to run; extended resources and overhead count', async (t) => {
+test("the scheduler enforces a node's resource limits, including extended resources and Pod overhead", async (t) => {
   const l = await lab({ a: { resources: { 'example.com/gpu': '2' } } });
   const withGpus = (count: string) => ({
     spec: { containers: [{ name: 'c', image: 'i', resources: { limits: { 'example.com/gpu': count } } }] },
@@ -55,7 +55,7 @@ test('resource limits of pods that are allowed to run; extended resources and ov
   );
 });
 
-test('a resize takes the larger of both until it is done, and nothing that its node can never grant', async (t) => {
+test('the scheduler counts a resizing Pod at the larger of its old and new requests, but ignores an Infeasible resize', async (t) => {
   const l = await lab({ a: {} });
   const place = { namespace: 'default' };
   const container = (cpu: string) => ({ name: 'c', resources: { requests: { cpu } } });
@@ -87,7 +87,7 @@ test('a resize takes the larger of both until it is done, and nothing that its n
   t.is(await l.nodeOf('three'), 'a');
 });
 
-test('no conflict between pods with same hostPort but different hostIP and protocol; a conflict with 0.0.0.0', async (t) => {
+test('Pods with the same hostPort share a node if hostIP or protocol differ, but conflict with 0.0.0.0', async (t) => {
   const l = await lab({ a: {} });
   await l.addPod('one', port(8080, '127.0.0.1'));
   await l.addPod('two', port(8080, '127.0.0.2'));
@@ -99,7 +99,7 @@ test('no conflict between pods with same hostPort but different hostIP and proto
   t.regex((await l.why('all')) ?? '', /1 node\(s\) didn't have free ports for the requested pod ports/);
 });
 
-test('a scheduling gate holds a Pod until it is taken away', async (t) => {
+test('a scheduling gate blocks a Pod until the gate is removed', async (t) => {
   const l = await lab({ a: {} });
   await l.addPod('gated', { spec: { schedulingGates: [{ name: 'example.com/wait' }] } });
   await l.pass(2_000);
@@ -111,7 +111,7 @@ test('a scheduling gate holds a Pod until it is taken away', async (t) => {
   t.is(await l.nodeOf('gated'), 'a');
 });
 
-test('basic preemption: the least important Pod goes, is told why, and the important one gets its node', async (t) => {
+test('preemption deletes the lowest-priority Pod, records the reason, and gives its node to the high-priority Pod', async (t) => {
   const l = await lab({ a: {}, b: {} });
   await l.addPod('middle', ask('3', 'middle'));
   await l.pass(500);
@@ -135,7 +135,7 @@ test('basic preemption: the least important Pod goes, is told why, and the impor
   t.is(await l.why('high'), '0/2 nodes are available: 2 Insufficient cpu.');
   const preempted = (await l.events('low')).find(({ reason }) => reason === 'Preempted');
   t.is(preempted?.message, `Preempted by pod ${high?.metadata.uid} on node ${low?.spec?.nodeName}`);
-  // Room that was made for it is not given to others, who were there first.
+  // The capacity freed for the preemptor is not given to another Pod that is scheduled first.
   await l.addPod('late', ask('3'));
   await l.deletePod('low');
   await l.pass(15_000);
@@ -144,7 +144,7 @@ test('basic preemption: the least important Pod goes, is told why, and the impor
   t.is(await l.nodeOf('late'), undefined);
 });
 
-test('a Pod goes where it is expected, if it fits, though another node is emptier', async (t) => {
+test('a Pod is bound to its nominatedNodeName if it fits there, even when another node is emptier', async (t) => {
   const l = await lab({ a: {}, b: {}, c: { resources: { cpu: '1' } } });
   const expectOn = async (nominatedNodeName: string, name: string) => {
     await l.addPod(name, ask('2', undefined, { schedulingGates: [{ name: 'autoscaler' }] }));
@@ -159,7 +159,7 @@ test('a Pod goes where it is expected, if it fits, though another node is emptie
   t.is(await expectOn('c', 'three'), 'a', 'it does not fit');
 });
 
-test('on a node that is closed meanwhile nobody waits for the room that is made there', async (t) => {
+test('a preemptor is nominated for another node when its nominated node is cordoned', async (t) => {
   const l = await lab({ a: {}, b: {} });
   await l.addPod('one', ask('3'));
   await l.addPod('two', ask('3'));
@@ -172,7 +172,7 @@ test('on a node that is closed meanwhile nobody waits for the room that is made 
   t.is((await l.pod('high'))?.status?.nominatedNodeName, first === 'a' ? 'b' : 'a');
 });
 
-test('room that was made for a Pod is not kept once it has taken it', async (t) => {
+test('the capacity reserved for a preemptor is not counted again after it is bound', async (t) => {
   const l = await lab({ a: {} });
   await l.addPod('low', ask('4'));
   await l.pass(500);
@@ -184,7 +184,7 @@ test('room that was made for a Pod is not kept once it has taken it', async (t) 
   t.deepEqual([await l.nodeOf('high'), await l.nodeOf('middle')], ['a', 'a']);
 });
 
-test('room that was made for a Pod is for others when that Pod is gone', async (t) => {
+test('the capacity reserved for a preemptor is released when that Pod is deleted', async (t) => {
   const l = await lab({ a: {} });
   await l.addPod('low', ask('4'));
   await l.pass(500);
@@ -199,7 +199,7 @@ test('room that was made for a Pod is for others when that Pod is gone', async (
   t.is(await l.nodeOf('late'), 'a');
 });
 
-test('preemptionPolicy Never waits its turn', async (t) => {
+test('a Pod with preemptionPolicy Never preempts no other Pod', async (t) => {
   const l = await lab({ a: {} });
   await l.addPriority('polite', 2_000, { preemptionPolicy: 'Never' });
   await l.addPod('low', ask('3'));
@@ -210,7 +210,7 @@ test('preemptionPolicy Never waits its turn', async (t) => {
   t.is((await l.pod('low'))?.metadata.deletionTimestamp, undefined);
 });
 
-test('preemption honours disruption budgets where it can choose', async (t) => {
+test('preemption prefers victims that do not violate a PodDisruptionBudget', async (t) => {
   const l = await lab({ a: {}, b: {} });
   await l.addPod('guarded', {
     ...ask('3', undefined, { nodeSelector: { 'kubernetes.io/hostname': 'a' } }),
@@ -231,7 +231,7 @@ test('preemption honours disruption budgets where it can choose', async (t) => {
   t.is((await l.pod('guarded'))?.metadata.deletionTimestamp, undefined);
 });
 
-test('Pods that make room one after the other do not each take what a disruption budget allows once', async (t) => {
+test('successive preemptions do not each use the one disruption that a PodDisruptionBudget allows', async (t) => {
   const names = ['a', 'b', 'c'];
   const l = await lab({ a: {}, b: {}, c: {} });
   for (const name of names) {
@@ -254,14 +254,14 @@ test('Pods that make room one after the other do not each take what a disruption
   const high = (name: string) => l.admin.create(PODS, podOf(`high-${name}`, ask('2', 'high')));
   await l.run(Promise.all([high('a'), high('b')]));
   await l.pass(500);
-  // Nobody has told the budget yet.
+  // The budget's status has not been updated yet.
   await l.run(high('c'));
   await l.pass(500);
   const ending = (await l.pods()).filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
   t.deepEqual(ending.map(({ metadata }) => metadata.name?.split('-')[0] ?? '').toSorted(), ['db', 'other', 'other']);
 });
 
-test('PodTopologySpread: the filter holds the skew, with minDomains and matchLabelKeys', async (t) => {
+test('PodTopologySpread: the filter enforces maxSkew, with minDomains and matchLabelKeys', async (t) => {
   const zones = (zone: string) => ({ labels: { zone } });
   const l = await lab({ a: zones('1'), b: zones('2'), c: zones('2') });
   const constraint = { maxSkew: 1, topologyKey: 'zone', whenUnsatisfiable: 'DoNotSchedule' };
@@ -284,7 +284,7 @@ test('PodTopologySpread: the filter holds the skew, with minDomains and matchLab
   t.regex((await l.why('wide-3')) ?? '', /3 node\(s\) didn't match pod topology spread constraints/);
 });
 
-test('PodTopologySpread: a domain that is gone holds nobody back', async (t) => {
+test('PodTopologySpread: deleting the last node of a domain unblocks a pending Pod', async (t) => {
   const l = await lab({ a: { labels: { zone: '1' } }, b: { labels: { zone: '2' }, spec: { unschedulable: true } } });
   const constraint = { maxSkew: 1, topologyKey: 'zone', whenUnsatisfiable: 'DoNotSchedule' };
   const topologySpreadConstraints = [{ ...constraint, labelSelector: { matchLabels: { app: 'web' } } }];
@@ -296,7 +296,7 @@ test('PodTopologySpread: a domain that is gone holds nobody back', async (t) => 
   t.is(await l.nodeOf('q'), 'a');
 });
 
-test('inter-pod affinity looks into the namespaces that a selector names', async (t) => {
+test('inter-pod affinity considers the Pods of the namespaces that namespaceSelector matches', async (t) => {
   const l = await lab({ a: {}, b: {} });
   for (const [name, team] of [
     ['dev', 'x'],
@@ -322,7 +322,7 @@ test('inter-pod affinity looks into the namespaces that a selector names', async
   t.deepEqual([await l.nodeOf('near'), await l.nodeOf('away')], ['b', 'a']);
 });
 
-test('a Pod of another scheduler is left alone; the bin packing profile fills a node first', async (t) => {
+test('the scheduler ignores a Pod with another schedulerName, and the bin packing profile fills one node first', async (t) => {
   const l = await lab({ a: {}, b: {} });
   await l.addPod('first', ask('500m'));
   await l.addPod('theirs', { spec: { schedulerName: 'theirs' } });
@@ -334,7 +334,7 @@ test('a Pod of another scheduler is left alone; the bin packing profile fills a 
   t.is((await l.events('p'))[0]?.source?.component, 'bin-packing-scheduler');
 });
 
-test('a change that cannot help does not wake a Pod; one that can does', async (t) => {
+test('an unschedulable Pod is retried only after a cluster change that could make it fit', async (t) => {
   const l = await lab({ a: {} });
   await l.addPod('picky', { spec: { nodeSelector: { disk: 'ssd' } } });
   await l.addPod('other');
@@ -350,7 +350,7 @@ test('a change that cannot help does not wake a Pod; one that can does', async (
   t.is(await l.nodeOf('picky'), 'c');
 });
 
-test('a gang is placed when all of it fits, and not before; without its PodGroup it waits', async (t) => {
+test('a gang is bound only when its PodGroup exists and all of its Pods fit', async (t) => {
   const l = await lab({ a: {}, b: {} });
   const member = ask('3', undefined, { schedulingGroup: { podGroupName: 'training' } });
   for (const name of ['w0', 'w1']) await l.addPod(name, member);
@@ -381,7 +381,7 @@ test('a gang is placed when all of it fits, and not before; without its PodGroup
   t.is(new Set([await l.nodeOf('w0'), await l.nodeOf('w1'), await l.nodeOf('w2'), await l.nodeOf('alone')]).size, 4);
 });
 
-test('for a gang less important Pods end only if all of it fits then, and it waits for the last of them', async (t) => {
+test('a gang preempts Pods only if the whole gang then fits, and is bound after the last victim is removed', async (t) => {
   const l = await lab({ a: {}, b: {} });
   for (const name of ['x', 'y']) await l.addPod(name, ask('3'));
   await l.pass(500);

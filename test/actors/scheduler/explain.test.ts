@@ -1,4 +1,4 @@
-/** What `kontiki why` tells of a Pod's place. */
+/** Tests how `kontiki why` explains the scheduling of a Pod. */
 import test from 'ava';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { explainPod } from '#actors/scheduler/explain.ts';
@@ -14,7 +14,7 @@ const node = (name: string, cpu: string, spec = {}) => ({
   status: { allocatable: { cpu, memory: '8Gi', pods: '110' } },
 });
 
-test('nodes are grouped by the reason they were refused, the others have their scores', (t) => {
+test('explainPod groups rejected nodes by reason, and gives scores for the nodes that fit', (t) => {
   const snapshot = Snapshot.of([
     nodeInfo(node('small-1', '1'), []),
     nodeInfo(node('small-2', '1'), []),
@@ -42,7 +42,7 @@ test('nodes are grouped by the reason they were refused, the others have their s
     );
 });
 
-test('a Pod that has a node is explained as if it were to be placed now; the snapshot stays as it was', (t) => {
+test('explainPod treats a bound Pod as if it were scheduled now, and leaves the snapshot unchanged', (t) => {
   const placed = pod('p', '3', { nodeName: 'a' });
   const snapshot = Snapshot.of([nodeInfo(node('a', '4'), [placed]), nodeInfo(node('b', '4'), [pod('q', '2')])]);
   const { fits, refused } = explainPod(placed, snapshot);
@@ -50,7 +50,7 @@ test('a Pod that has a node is explained as if it were to be placed now; the sna
   t.is(snapshot.node('a')?.used['cpu'], 3_000);
 });
 
-test('an unknown scheduler is named', (t) => {
+test('explainPod reports an unknown schedulerName', (t) => {
   const { refused } = explainPod(pod('p', '1', { schedulerName: 'theirs' }), new Snapshot());
   t.is(refused[0]?.reason, "no scheduler here is called 'theirs'");
 });

@@ -1,4 +1,4 @@
-/** Where Pods go and why not: tables, in Kubernetes' words. */
+/** Table-driven tests of which node a Pod is placed on and why nodes are rejected, with Kubernetes' messages. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
@@ -221,7 +221,7 @@ test('99 Pods without requests spread evenly over three nodes, in the same order
   t.deepEqual(run().order, first.order);
 });
 
-test('init containers ask for the largest of them, sidecars for themselves too (KEP-753)', (t) => {
+test("a Pod's request counts the largest init container, and adds its sidecar containers (KEP-753)", (t) => {
   const spec: Partial<PodSpec> = {
     initContainers: [
       { name: 'sidecar', image: 'i', restartPolicy: 'Always', resources: { requests: { cpu: '1' } } },
@@ -233,7 +233,7 @@ test('init containers ask for the largest of them, sidecars for themselves too (
   t.is(place(needs, [on(node('a', { cpu: '3400m' }))]).node, undefined);
 });
 
-test('host ports of an init container are free for others, those of a sidecar are not', (t) => {
+test("a sidecar's host port blocks other Pods, and an ordinary init container's does not", (t) => {
   const holding = (more: object): Pod =>
     pod({}, { initContainers: [{ name: 'first', image: 'i', ports: [{ containerPort: 80, hostPort: 80 }], ...more }] });
   const wanting = pod({}, { containers: [{ name: 'c', image: 'i', ports: [{ containerPort: 80, hostPort: 80 }] }] });
@@ -241,7 +241,7 @@ test('host ports of an init container are free for others, those of a sidecar ar
   t.is(place(wanting, [on(node('a'), holding({ restartPolicy: 'Always' }))]).node, undefined);
 });
 
-test('the first of a group may go anywhere, also beside Pods that have only one of its labels', (t) => {
+test('the first Pod that matches its own pod affinity may go to any node, even beside Pods that match only one term', (t) => {
   const asked: Record<string, string>[] = [{ app: 'web' }, { part: 'front' }];
   const terms = asked.map((matchLabels) => ({
     labelSelector: { matchLabels },
@@ -252,12 +252,12 @@ test('the first of a group may go anywhere, also beside Pods that have only one 
   const first = pod({}, near, { labels });
   const nodes = [on(node('a'), pod()), on(node('b'))];
   t.is(place(first, nodes).node, 'b');
-  // From then on the others go where it is.
+  // Later Pods of the group must go to the first Pod's node.
   t.is(place(pod({}, near, { labels }), [nodes[0]!, withPod(nodes[1]!, first)]).node, 'b');
   t.is(place(pod({}, near), nodes).node, undefined, 'who is none of the group waits for it');
 });
 
-test('a node that has an image already is preferred, also where it is a volume (KEP-4639)', (t) => {
+test('the scheduler prefers a node that already has the image of an image volume (KEP-4639)', (t) => {
   const a = node('a');
   const b = node('b');
   b.status = { ...b.status, images: [{ names: ['models:latest'], sizeBytes: 800_000_000 }] };
@@ -280,7 +280,7 @@ for (const [what, policies, nodeSelector, placed] of [
     t.is(place(wanted, [full, empty]).node, placed ? 'full' : undefined);
   });
 
-test('a group is decided with a pause after each of its Pods, and keeps no room if one is too many', (t) => {
+test('decideInSteps yields after each Pod of a gang, and reserves no capacity if one Pod does not fit', (t) => {
   const profile = profileOf(undefined);
   if (profile === undefined) throw new Error('no default profile');
   for (const [size, places] of [
@@ -300,7 +300,7 @@ test('a group is decided with a pause after each of its Pods, and keeps no room 
   }
 });
 
-test('a policy that chooses sees every node, others the part that percentageOfNodesToScore says', (t) => {
+test('a policy with `choose` sees every node, and other profiles see the share set by percentageOfNodesToScore', (t) => {
   const nodes = Array.from({ length: 400 }, (_, i) => on(node(`n${i}`)));
   const seenBy = (profile: Profile, percentageOfNodesToScore?: number): number => {
     let seen = 0;
@@ -312,7 +312,7 @@ test('a policy that chooses sees every node, others the part that percentageOfNo
   };
   const common = profileOf(undefined);
   if (common === undefined) throw new Error('no default profile');
-  // 50 % less one for each 125 nodes, as in Kubernetes.
+  // The default is 50% minus one point for every 125 nodes, as in Kubernetes.
   t.is(seenBy(common), 188);
   t.is(seenBy(common, 60), 240);
   t.is(seenBy(common, 100), 400);
@@ -322,7 +322,7 @@ test('a policy that chooses sees every node, others the part that percentageOfNo
   );
 });
 
-test('bin packing weighs the resources of the settings, and devices only for Pods that ask for them', (t) => {
+test('bin packing uses the configured resource weights, and counts devices only for Pods that request them', (t) => {
   const offers = (name: string, used: Record<string, string>): NodeInfo =>
     on(
       {

@@ -1,4 +1,7 @@
-/** Policies of users: what they can do, and that nothing they do stops the scheduler. In virtual time; one in a real thread. */
+/**
+ * Tests what users' scheduling policies can do, and that a faulty policy never stops the scheduler. All tests run in
+ * virtual time, except one that uses a real worker thread.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,7 +32,7 @@ async function lab(policy: unknown, { mode = 'policy', hangs = false } = {}) {
 
 const always = (node: string): SchedulingPolicy => ({ name: 'always', choose: () => node });
 
-test('the example prefers the cheap node, and keeps noisy Pods apart', async (t) => {
+test('the example scheduling policy prefers the cheap node and keeps noisy Pods apart', async (t) => {
   const l = await lab(cheapAndQuiet);
   for (const name of ['p', 'q']) await l.addPod(name, { labels: { noisy: 'true' } });
   await l.addPod('r', { labels: { noisy: 'true' } });
@@ -41,7 +44,7 @@ test('the example prefers the cheap node, and keeps noisy Pods apart', async (t)
   t.is(await l.nodeOf('r'), 'a', 'it goes when there is room by the rule of the policy');
 });
 
-test('a file that changes is in force without a restart; one that is wrong leaves the last one in force', async (t) => {
+test('a changed policy file takes effect without a restart, and an invalid one leaves the previous policy active', async (t) => {
   const l = await lab(always('a'));
   await l.addPod('p1');
   await l.pass(1_000);
@@ -57,7 +60,7 @@ test('a file that changes is in force without a restart; one that is wrong leave
   t.regex(l.scheduler.policies()[0]?.error ?? '', /'filter' is \[\]; it must be left out/);
 });
 
-test('Pods that a new leader finds are placed by the policy, although it is still to be loaded', async (t) => {
+test('a new leader waits for the scheduling policy to load before it places pending Pods', async (t) => {
   const sim = createSimPolicies();
   sim.put('p.ts', always('b'));
   const slow: typeof sim = {
@@ -76,7 +79,7 @@ test('Pods that a new leader finds are placed by the policy, although it is stil
   t.is(await l.nodeOf('p'), 'b');
 });
 
-test('a policy may have Pods of its own, which name it; without it they wait', async (t) => {
+test('a policy with its own schedulerName places only the Pods that name it, and those Pods wait until it exists', async (t) => {
   const l = await lab({ ...always('a'), schedulerName: 'mine' });
   l.policies.put('p.ts', { ...always('b'), schedulerName: 'ours' });
   await l.addPod('early', { spec: { schedulerName: 'ours' } });
@@ -105,7 +108,7 @@ for (const [what, policy, options, error] of [
     /it cannot go to a: Insufficient cpu/,
   ],
 ] as const)
-  test(`a policy that ${what} is reported, and the default goes on`, async (t) => {
+  test(`a scheduling policy that ${what} is reported, and the default scheduler places the Pods`, async (t) => {
     const l = await lab(policy, options);
     for (const name of ['p', 'q', 'r']) await l.addPod(name, { requests: { cpu: '2500m' } });
     await l.pass(5_000);
@@ -117,7 +120,7 @@ for (const [what, policy, options, error] of [
     t.regex(l.scheduler.policies()[0]?.error ?? '', error);
   });
 
-test('a Pod that goes while it is being decided about makes nobody go for it', async (t) => {
+test('a Pod that is deleted while the policy decides on it preempts no other Pod', async (t) => {
   const l = await lab(always('b'), { hangs: true });
   await l.addPriority('high', 100);
   for (const name of ['p', 'q']) await l.addPod(name, { requests: { cpu: '3' } });
@@ -133,7 +136,7 @@ test('a Pod that goes while it is being decided about makes nobody go for it', a
   );
 });
 
-test('a shadow decides nothing; where it differs is recorded', async (t) => {
+test('a shadow policy does not affect placement, and its differences from the live decisions are recorded', async (t) => {
   const l = await lab(cheapAndQuiet, { mode: 'shadow' });
   await l.addPod('p');
   await l.pass(1_000);
@@ -144,7 +147,7 @@ test('a shadow decides nothing; where it differs is recorded', async (t) => {
   });
 });
 
-test('a policy may make room: its victims are those that it chose', async (t) => {
+test('a scheduling policy can preempt, and the victims are the Pods that it chose', async (t) => {
   const l = await lab({ name: 'x', scores: [] });
   await l.addPriority('high', 100);
   for (const name of ['a', 'b'])
@@ -162,7 +165,7 @@ test('a policy may make room: its victims are those that it chose', async (t) =>
   t.is((await l.pod('low-a'))?.metadata.deletionTimestamp, undefined);
 });
 
-test('a policy hears of those that it made go before their budget does', async (t) => {
+test("a policy's preemption counts its earlier victims against a PodDisruptionBudget before the budget's status is updated", async (t) => {
   const l = await lab({ name: 'x', scores: [] });
   await l.addPriority('high', 100);
   await l.addPriority('middle', 10);
@@ -190,7 +193,7 @@ test('a policy hears of those that it made go before their budget does', async (
   t.deepEqual(ending.map(({ metadata: { labels } }) => labels?.['app'] ?? '').toSorted(), ['db', 'other']);
 });
 
-test('a rule that throws while an eviction is tried leaves everybody where they were', (t) => {
+test("a policy filter that throws during a preemption trial leaves the snapshot's Pods in place", (t) => {
   const policy = {
     name: 'x',
     filters: [{ name: 'f', refuse: (_pod: unknown, { pods }: PolicyNode) => pods[0]!.pod.kind }],
@@ -215,11 +218,11 @@ for (const [exported, want] of [
   [{ name: 'x', scores: [{ name: 's', weight: 0, score: () => 1 }] }, /'scores\[0\].weight' is 0/],
   [{ name: 'x', filters: [{ name: 'f' }] }, /'filters\[0\].refuse' is missing; it must be a function/],
 ] as const)
-  test(`a policy is checked: ${want.source}`, (t) => {
+  test(`compilePolicy rejects an invalid policy: ${want.source}`, (t) => {
     t.throws(() => compilePolicy(exported), { message: want });
   });
 
-test('in a real thread a TypeScript file is loaded, and an endless loop is ended', async (t) => {
+test('a real policy thread loads a TypeScript file, and is terminated when the policy loops forever', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-policy-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const policies = createPolicies();

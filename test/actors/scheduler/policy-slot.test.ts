@@ -1,4 +1,4 @@
-/** How a policy's file is looked at, loaded and given up, by a clock that is moved by hand. */
+/** Tests how a policy file is polled, loaded and abandoned, with a manually advanced clock. */
 import test from 'ava';
 import type { PolicyQuestion } from '#actors/scheduler/policy-engine.ts';
 import { PolicySlot } from '#actors/scheduler/policy-slot.ts';
@@ -14,7 +14,7 @@ function slotOf(policy: unknown) {
   const sim = createSimPolicies();
   sim.put('p.ts', policy);
   const counts = { looked: 0, opened: 0 };
-  /** Nodes that each question told of. */
+  /** The number of nodes that each request to the policy carried. */
   const told: number[] = [];
   const policies: typeof sim = {
     ...sim,
@@ -48,7 +48,7 @@ function slotOf(policy: unknown) {
   return { slot, counts, told, pass, snapshot };
 }
 
-test('a policy that cannot be loaded is tried again more and more seldom', async (t) => {
+test('a policy that fails to load is retried with a growing backoff', async (t) => {
   const { slot, counts, pass } = slotOf({ name: 'x', filter: [] });
   slot.start();
   await drained();
@@ -57,7 +57,7 @@ test('a policy that cannot be loaded is tried again more and more seldom', async
   t.is(counts.opened, 3, 'at once, after 10 s and after 20 s');
 });
 
-test('a stop and a start while the file is looked at leave one look, not two', async (t) => {
+test('stopping and starting a policy slot during a file check leaves one polling loop, not two', async (t) => {
   const { slot, counts, pass } = slotOf({ name: 'x' });
   slot.start();
   slot.stop();
@@ -72,7 +72,7 @@ test('a stop and a start while the file is looked at leave one look, not two', a
   t.is(counts.looked, 5);
 });
 
-test('a policy gets the first copy of a large cluster piece by piece, before it is in force', async (t) => {
+test('a policy receives the initial state of a large cluster in batches before it becomes active', async (t) => {
   const { slot, told, snapshot } = slotOf({ name: 'x' });
   for (let i = 0; i < 1_200; i += 1) snapshot.setNode({ metadata: { name: `n${i}` } });
   slot.start();

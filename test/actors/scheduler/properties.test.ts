@@ -1,4 +1,7 @@
-/** What holds whatever happens, from fixed seeds: what is remembered and counted along never differs from a fresh look. */
+/**
+ * Property tests from fixed seeds: the scheduler's cached and incrementally updated state must always equal a fresh
+ * computation.
+ */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
@@ -74,13 +77,13 @@ function randomPod(random: Prng, name: string): Pod {
   return { metadata: { name, namespace: 'default', uid: name, labels, ownerReferences }, spec };
 }
 
-/** The same cluster, made anew. */
+/** Rebuilds the snapshot from its nodes, without any cached state. */
 function fresh(snapshot: Snapshot): Snapshot {
   return Snapshot.of(snapshot.nodes);
 }
 
 for (let seed = 1; seed <= SEEDS; seed += 1)
-  test(`seed ${seed}: what is kept along agrees with a fresh look; nothing is promised twice`, (t) => {
+  test(`seed ${seed}: the scheduler's incremental state equals a fresh computation, and no capacity is reserved twice`, (t) => {
     const random = createPrng(seed, 'scheduler');
     const snapshot = new Snapshot();
     const search = new Search();

@@ -1,11 +1,11 @@
-/** The queue alone: what a Pod that found no node waits for. */
+/** Unit tests of the scheduling queue: which events and backoffs an unschedulable Pod waits for. */
 import test from 'ava';
 import type { Plugin } from '#actors/scheduler/framework.ts';
 import { podInfo } from '#actors/scheduler/pod-info.ts';
 import { BACKOFF_MIN_MS, SchedulingQueue } from '#actors/scheduler/queue.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-test('what happens while a Pod is being decided about brings it back, if it may help', (t) => {
+test('an event that arrives while a Pod is being scheduled requeues the Pod only if it could help', (t) => {
   const pod = podInfo({ metadata: { name: 'p', namespace: 'default' }, spec: { containers: [] } });
   const plugin: Plugin = { name: 'OfNamespaces', mayHelp: (_pod, { type }) => type === 'namespace' };
   for (const [type, isBack] of [
@@ -24,7 +24,7 @@ test('what happens while a Pod is being decided about brings it back, if it may 
   }
 });
 
-test('a more important Pod ends its back-off when a less important one does', (t) => {
+test("a higher-priority Pod's backoff ends early when that of a lower-priority Pod ends", (t) => {
   const podOf = (name: string, priority: number) =>
     podInfo({ metadata: { name, namespace: 'default' }, spec: { containers: [], priority } });
   const { clock, move } = byHand();

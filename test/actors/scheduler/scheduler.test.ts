@@ -54,7 +54,7 @@ async function fixture(metrics?: Metrics) {
   };
 }
 
-test('Pods made together are bound by one proposal, spread over the nodes, with an event each', async (t) => {
+test('the scheduler binds Pods created together in one Raft proposal, spreads them over the nodes and emits an Event for each', async (t) => {
   const f = await fixture();
   await f.addNode('n1');
   await f.addNode('n2');
@@ -90,7 +90,7 @@ test('a Pod that waits for a host port is bound once the Pod that holds the port
   t.deepEqual(await nodeNames(), ['n1', 'n1']);
 });
 
-test('a mistake about one Pod loses no other of its batch, and takes no room', async (t) => {
+test('an exception while scheduling one Pod loses no Pod of its batch and leaks no reserved capacity', async (t) => {
   const metrics = createMetrics();
   let asked = 0;
   const f = await fixture({
@@ -118,8 +118,8 @@ for (const [where, spec] of Object.entries({
   affinity: { affinity: { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } },
   'spread constraint': { topologySpreadConstraints: [{ ...term, maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }] },
 })) {
-  test(`a stored Pod with an invalid selector in its ${where} says so, and the others are placed`, async (t) => {
-    // The API refuses such a Pod today, so it is changed on its way to the scheduler.
+  test(`a stored Pod with an invalid selector in its ${where} reports the error, and the other Pods are still scheduled`, async (t) => {
+    // The API server now rejects such a Pod, so the test alters it on its way to the scheduler.
     const spoil = <T>(object: T): T => {
       const pod = object as Pod;
       return pod.metadata.name === 'bad' ? ({ ...pod, spec: { ...pod.spec, ...spec } } as T) : object;
@@ -144,7 +144,7 @@ for (const [where, spec] of Object.entries({
   });
 }
 
-test('a Pod without a place says why, in a condition and an event, and goes when room appears', async (t) => {
+test('an unschedulable Pod gets the reason in a condition and an Event, and is bound when capacity becomes free', async (t) => {
   const f = await fixture();
   await f.addNode('n1', '2');
   f.scheduler.start(1);
@@ -169,7 +169,7 @@ test('a Pod without a place says why, in a condition and an event, and goes when
   );
 });
 
-test('a new node takes who waited; a follower binds nothing; a new term begins with what is stored', async (t) => {
+test('only the leader of the current term binds Pods, and a new leader binds the pending Pods that it finds in the store', async (t) => {
   const f = await fixture();
   await f.addPod('p');
   await f.pass(2_000);
@@ -189,7 +189,7 @@ test('a new node takes who waited; a follower binds nothing; a new term begins w
 });
 
 for (const [when, happensMs] of Object.entries({ already: 0, later: 700, never: undefined }))
-  test(`the room of a binding that may still happen is for nobody else: it happens ${when}`, async (t) => {
+  test(`capacity stays reserved while the outcome of a binding is unknown: the write is applied ${when}`, async (t) => {
     let doubts = 0;
     const l = await schedulerLab({
       through: (client, clock) => ({
@@ -214,7 +214,7 @@ for (const [when, happensMs] of Object.entries({ already: 0, later: 700, never: 
     t.deepEqual(told, [['Scheduled', 1]]);
   });
 
-test('while nobody knows whether a Pod was bound others are placed, beside the room that it may have', async (t) => {
+test("while the outcome of one Pod's binding is unknown, other Pods are scheduled into the remaining capacity", async (t) => {
   let isUnknown = true;
   const l = await schedulerLab({
     through: (client) => ({
@@ -234,7 +234,7 @@ test('while nobody knows whether a Pod was bound others are placed, beside the r
   await l.addPod('large', { requests: { cpu: '2' } });
   await l.pass(2_000);
   t.deepEqual(await places(), [undefined, 'n1', undefined]);
-  // The next office waits until the last one is sure.
+  // The scheduler of the next term waits until the previous term's binding has a known outcome.
   l.replica.setTerm(2);
   l.scheduler.start(2);
   await l.pass(500);

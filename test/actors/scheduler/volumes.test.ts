@@ -1,4 +1,7 @@
-/** Pods with claims, placed by the real loops of scheduler and controllers over the real registry, in virtual time. */
+/**
+ * Tests the scheduling of Pods with PersistentVolumeClaims, with the real scheduler, controllers and registry, in
+ * virtual time.
+ */
 import test from 'ava';
 import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
 import { LOCAL_PATH, NO_PROVISIONER, REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
@@ -18,7 +21,7 @@ const place = { namespace: 'default' };
 function podOf(name: string, claims: string[], spec: object = {}): Pod {
   const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
   const containers = [{ name: 'c', image: 'i' }];
-  // These nodes have no kubelet that says that they are ready.
+  // These nodes have no kubelet to report them ready, so the Pods tolerate every taint.
   const tolerations = [{ operator: 'Exists' }];
   return {
     apiVersion: 'v1',
@@ -90,7 +93,7 @@ const reason = (pod: Pod) =>
     findCondition(pod.status?.conditions, 'PodScheduled')?.message ?? '',
   )?.[1];
 
-test('the first Pod decides where the volume is, and all later ones go there', async (t) => {
+test("a WaitForFirstConsumer volume is provisioned on its first Pod's node, and later Pods are scheduled there", async (t) => {
   const l = await lab();
   await l.addClaim('data');
   await l.addPod('first', ['data'], { nodeSelector: { 'kubernetes.io/hostname': 'n2' } });
@@ -110,7 +113,7 @@ test('the first Pod decides where the volume is, and all later ones go there', a
   t.regex(reason(await l.pod('elsewhere')) ?? '', /1 node\(s\) didn't match PersistentVolume's node affinity/);
 });
 
-test('a Pod goes where there is a volume for each of its claims', async (t) => {
+test('a Pod is scheduled to a node that has an available PersistentVolume for each of its claims', async (t) => {
   const l = await lab();
   await l.addClaim('a', { storageClassName: 'disks' });
   await l.addClaim('b', { storageClassName: 'disks' });
@@ -138,7 +141,7 @@ test('a Pod goes where there is a volume for each of its claims', async (t) => {
   t.deepEqual(names.toSorted(), ['y', 'z']);
 });
 
-test('a volume is made only where its class allows it', async (t) => {
+test("a volume is provisioned only within its StorageClass's allowedTopologies", async (t) => {
   const l = await lab();
   const allowedTopologies = [
     { matchLabelExpressions: [{ key: 'kubernetes.io/hostname', values: ['n3', 'gone'] }] },
@@ -155,7 +158,7 @@ test('a volume is made only where its class allows it', async (t) => {
   t.regex(reason(await l.pod('q')) ?? '', /1 node\(s\) didn't find available persistent volumes to bind/);
 });
 
-test('a driver without room for a volume on the chosen node gets another one', async (t) => {
+test('the scheduler picks another node when the CSI driver has no capacity for the volume on the chosen one', async (t) => {
   const driver = 'disk.example.com';
   const hostname = 'kubernetes.io/hostname';
   const asked: string[] = [];
@@ -189,7 +192,7 @@ test('a driver without room for a volume on the chosen node gets another one', a
   t.is((await l.pod('p')).spec?.nodeName, asked.at(-1));
 });
 
-test('a gang with a volume that is still to be made is bound as one when it is', async (t) => {
+test('a gang whose volume is not yet provisioned is bound all at once when the volume exists', async (t) => {
   const l = await lab();
   const { admin, run } = l;
   const made = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'slow' } };
@@ -242,7 +245,7 @@ test('a gang with a volume that is still to be made is bound as one when it is',
   t.deepEqual(bound, [false, true, true], 'who makes the gang whole does not wait for the rest');
 });
 
-test('a claim that is not there, or is for one Pod at a time, holds the Pod back until it can go', async (t) => {
+test('a Pod stays pending while its claim is missing, or is ReadWriteOncePod and used by another Pod', async (t) => {
   const l = await lab();
   await l.addPod('early', ['late']);
   t.is(reason(await l.pod('early')), 'persistentvolumeclaim "late" not found');
@@ -259,7 +262,7 @@ test('a claim that is not there, or is for one Pod at a time, holds the Pod back
   t.truthy((await l.pod('rival')).spec?.nodeName);
 });
 
-test('a node takes as many volumes of a driver as its CSINode says, also of Pods that are placed together', async (t) => {
+test("the scheduler enforces a CSINode's volume limit, also for Pods scheduled in the same batch", async (t) => {
   const l = await lab();
   const driver = 'disk.example.com';
   const { admin, run } = l;
@@ -303,7 +306,7 @@ test('a node takes as many volumes of a driver as its CSINode says, also of Pods
   const waits = names[nodes.indexOf('-')] ?? '';
   const why = reason(await l.pod(waits)) ?? '';
   t.is(why, '1 node(s) did not have the CSI driver of a volume, 2 node(s) exceed max volume count');
-  // A volume that is there already takes no more room.
+  // A volume that is already in use on the node does not count against the limit again.
   const onFirst = names[nodes.indexOf('n1')] ?? '';
   await l.addPod('second', [onFirst], here('n1'));
   t.is((await l.pod('second')).spec?.nodeName, 'n1');
@@ -313,7 +316,7 @@ test('a node takes as many volumes of a driver as its CSINode says, also of Pods
   t.is((await l.pod(waits)).spec?.nodeName, 'n2');
 });
 
-test('a Pod waits for a node that can carry its replicated volumes, and goes where they are whole', async (t) => {
+test('a Pod with a replicated volume waits for a node that has the driver, and prefers a node with an in-sync copy', async (t) => {
   const l = await lab();
   for (const copy of ['n2', 'n3']) {
     const spec = {

@@ -1,4 +1,4 @@
-/** Topology Aware Routing: how endpoints are shared among zones. */
+/** Tests Topology Aware Routing: how endpoints are distributed among zones. */
 import test from 'ava';
 import { zoneHints } from '#actors/service/zone-hints.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -8,7 +8,8 @@ const node = (zone: string, cpu: number): Node => ({
   status: { allocatable: { cpu: String(cpu) }, conditions: [{ type: 'Ready', status: 'True' }] },
 });
 
-// The CPU of each zone, the zone of each endpoint, and the zone that each is to serve.
+// Each row has the CPUs per zone, the zone of each endpoint, and the expected hint of each endpoint or the reason for
+// no hints.
 const CASES: [Record<string, number>, string, string | RegExp][] = [
   [{ a: 4, b: 4 }, 'aabb', 'aabb'],
   [{ a: 4, b: 4 }, 'aaaa', 'aabb'],
@@ -20,7 +21,7 @@ const CASES: [Record<string, number>, string, string | RegExp][] = [
 ];
 
 for (const [cpus, zones, want] of CASES) {
-  test(`endpoints in ${zones} with CPUs ${JSON.stringify(cpus)}: ${want}`, (t) => {
+  test(`zoneHints for endpoints in the zones ${zones} with CPUs ${JSON.stringify(cpus)} returns ${want}`, (t) => {
     const endpoints = [...zones].map((zone) => ({ addresses: [], zone, conditions: { ready: true } }));
     const hints = zoneHints(
       endpoints,

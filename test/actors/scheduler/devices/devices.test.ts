@@ -1,4 +1,4 @@
-/** Devices of resource.k8s.io: who gets which, by the real loop of the scheduler over the real registry, in virtual time. */
+/** Tests the allocation of resource.k8s.io devices with the real scheduler and the real registry, in virtual time. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Device, ResourceClaim } from '#src/api/objects/devices.ts';
@@ -51,7 +51,7 @@ const gpu = (name: string, memory: string, model = 'a'): Device => ({
   capacity: { memory: { value: memory } },
 });
 
-test('a claim gets a device that its selectors want, on record before the Pod is bound; nobody gets it twice', async (t) => {
+test('a ResourceClaim is allocated a device that matches its selectors before the Pod is bound, and no device is allocated twice', async (t) => {
   const l = await lab();
   await l.addNode('n1');
   await l.addNode('n2');
@@ -75,14 +75,14 @@ test('a claim gets a device that its selectors want, on record before the Pod is
   t.regex((await l.why(loser)) ?? '', /^0\/2 nodes are available: 2 cannot allocate all claims\./);
   const explained = l.scheduler.explain({ namespace, name: loser });
   t.regex(explained?.refused[0]?.remedy ?? '', /\(1 of class gpu\): 2 of 3 devices are free/);
-  // A new device lets the other go.
+  // A new device makes the other Pod schedulable.
   await l.addNode('n3');
   await l.addSlice('n3', [gpu('g9', '80Gi')]);
   await l.pass(20_000);
   t.is(await l.nodeOf(loser), 'n3');
 });
 
-test('Pods decided together: each device once, and those who share a claim go where it is', async (t) => {
+test('Pods scheduled in one batch never get the same device, and Pods that share a ResourceClaim run on its node', async (t) => {
   const l = await lab();
   for (const node of ['n1', 'n2']) {
     await l.addNode(node);
@@ -108,7 +108,7 @@ test('Pods decided together: each device once, and those who share a claim go wh
   t.is(placed.length, 7, 'one claim has to wait');
 });
 
-test('what a claim may ask for', async (t) => {
+test("device allocation honors a ResourceClaim's count, constraints, allocationMode, tolerations, selectors and capacity", async (t) => {
   const l = await lab();
   await l.addNode('n1');
   const taints = [{ key: 'worn', effect: 'NoSchedule' }];
@@ -151,7 +151,7 @@ test('what a claim may ask for', async (t) => {
     if (wanted instanceof RegExp) t.regex((await l.why(name)) ?? '', wanted, title);
     else t.deepEqual(await l.devicesOf(name), wanted, title);
     await l.deletePod(name);
-    // What the controller does: the devices are given back.
+    // Releases the devices, as the ResourceClaim controller would.
     const claim = await l.claim(name);
     const status = { allocation: null, reservedFor: null };
     if (claim.status?.allocation !== undefined)
@@ -161,7 +161,7 @@ test('what a claim may ask for', async (t) => {
   }
 });
 
-test('a list to choose from, and counters that devices share', async (t) => {
+test('device allocation picks the first available alternative of a request, and honors counters that devices share', async (t) => {
   const l = await lab();
   await l.addNode('n1');
   const part = (name: string, value: string): Device => ({
@@ -186,7 +186,7 @@ test('a list to choose from, and counters that devices share', async (t) => {
   t.deepEqual(await l.devicesOf('b'), [], 'the halves have nothing left to share');
 });
 
-test('a Pod that fits nowhere gives the devices back that tie it to a node', async (t) => {
+test('an unschedulable Pod releases the allocated devices that tie it to a node', async (t) => {
   const l = await lab();
   for (const node of ['n1', 'n2']) {
     await l.addNode(node, { resources: { cpu: node === 'n1' ? '1' : '4' } });
@@ -211,7 +211,7 @@ test('a Pod that fits nowhere gives the devices back that tie it to a node', asy
   t.is(await l.nodeOf('second'), 'n2');
 });
 
-test('what a claim has by now counts, and no more what was planned for it', (t) => {
+test("a ResourceClaim's stored allocation replaces the devices that the scheduler had planned for it", (t) => {
   const devices = new Devices();
   const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu' } }];
   const claim: ResourceClaim = { metadata: { name: 'c', namespace, uid: 'c' }, spec: { devices: { requests } } };
@@ -229,7 +229,7 @@ test('what a claim has by now counts, and no more what was planned for it', (t) 
   t.deepEqual(taken(), ['g1']);
 });
 
-test('a claim with endless combinations does not hold up the scheduler on every node', async (t) => {
+test('a ResourceClaim with too many device combinations does not stall the scheduler on every node', async (t) => {
   const l = await lab();
   const constraints = [{ matchAttribute: `${driver}/model` }];
   const devices = Array.from({ length: 64 }, (_, at) => gpu(`g${at}`, at < 56 ? '1Gi' : '2Gi', `m${at >> 3}`));
@@ -238,12 +238,12 @@ test('a claim with endless combinations does not hold up the scheduler on every 
     await l.addNode(`n${at}`);
     await l.addSlice(`n${at}`, same);
   }
-  // None of a model has nine: that is seen without trying them all.
+  // No model has nine devices, which the allocator detects without trying every combination.
   await l.addNode('n5');
   await l.addSlice('n5', devices);
   await l.addClaim('greedy', { count: 9 }, { constraints });
   await l.addUser('greedy', 'greedy', { nodeSelector: { 'kubernetes.io/hostname': 'n5' } });
-  // Eight of the many, and then one that is like none of them.
+  // Requests eight of the common devices, and then one device that matches none of them.
   const exactly = { deviceClassName: 'gpu' };
   const large = { capacity: { requests: { memory: '2Gi' } } };
   const requests = [
@@ -268,7 +268,7 @@ test('a claim with endless combinations does not hold up the scheduler on every 
   t.regex(why, /3 too many combinations of devices to try/);
 });
 
-test('a claim gets the first devices that suit, however many there are', (t) => {
+test('a ResourceClaim for 32 devices is allocated the first matching ones from several large ResourceSlices', (t) => {
   const devices = new Devices();
   const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu', count: 32 } }];
   const claim: ResourceClaim = { metadata: { name: 'c', namespace, uid: 'c' }, spec: { devices: { requests } } };
@@ -286,7 +286,7 @@ test('a claim gets the first devices that suit, however many there are', (t) => 
   t.is('results' in allocated ? allocated.results[0]?.devices?.results?.length : allocated.why, 32);
 });
 
-test('devices of a write that may still happen are for nobody else', async (t) => {
+test('devices stay reserved while the outcome of their allocation write is unknown', async (t) => {
   let isFirst = true;
   const l = await lab({
     through: (client, clock) => ({
@@ -314,7 +314,7 @@ test('devices of a write that may still happen are for nobody else', async (t) =
   t.is(await l.nodeOf('b'), undefined);
 });
 
-test('of more Pods than may share a claim as many get it as may', async (t) => {
+test('a shared ResourceClaim is reserved for at most 256 Pods', async (t) => {
   const l = await lab();
   await l.addNode('n1', { resources: { pods: '400' } });
   await l.addSlice('n1', [gpu('g0', '1Gi')]);
