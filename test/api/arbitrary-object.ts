@@ -1,4 +1,4 @@
-/** Random objects of any type of the table, for properties. */
+/** Generates random objects of any type in the API type table, for property tests. */
 import fc from '#test/support/fast-check.ts';
 import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
 
@@ -34,7 +34,7 @@ function arbitraryField(field: FieldFacts, depth: number): fc.Arbitrary<unknown>
   });
 }
 
-/** A few fields of the type each time, nested at most `depth` structs deep. */
+/** Generates objects that set a few random fields of the type, nested at most `depth` structs deep. */
 export function arbitraryObject(typeName: string, depth = 5): fc.Arbitrary<Record<string, unknown>> {
   const fields = typeOf(typeName).fields.filter(
     ({ name, type }) => name !== 'kind' && name !== 'apiVersion' && (depth > 0 || findType(type) === undefined),

@@ -1,4 +1,4 @@
-/** Which policy decides about an object, and when a placement must leave a cluster. */
+/** Tests which federation policy applies to an object, and when a placement must leave a cluster. */
 import test from 'ava';
 import { decidingPolicy } from '#src/api/claims.ts';
 import type { PropagationPolicy, PropagationSpec } from '#src/federation/placement/policy.ts';
@@ -52,14 +52,14 @@ for (const [title, policies, want, holder] of CASES) {
   test(`policies: ${title}`, (t) => t.is(decidingPolicy(web, policies, holder)?.metadata?.name, want));
 }
 
-test('objects of the system stay in their cluster', (t) => {
+test('no federation policy applies to system objects such as the kube-system Namespace', (t) => {
   const all = [policy('all', { resourceSelectors: [{ apiVersion: 'v1', kind: 'Namespace' }] }, '')];
   const namespace = (name: string) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } });
   t.is(decidingPolicy(namespace('kube-system'), all), undefined);
   t.is(decidingPolicy(namespace('shop'), all)?.metadata?.name, 'all');
 });
 
-test('a placement leaves a cluster by the earliest taint that it does not tolerate for ever', (t) => {
+test('mustLeaveAtMs returns the earliest deadline among the NoExecute taints that are not tolerated forever', (t) => {
   const timeAdded = '1970-01-01T00:01:40Z';
   const taints = [{ key: 'down', effect: 'NoExecute', timeAdded } as const];
   t.is(mustLeaveAtMs(taints), 100_000);

@@ -1,9 +1,9 @@
-/** Schedules and ranges of addresses, as their parsers in Kubernetes take and refuse them. */
+/** Checks that cron schedules and CIDR ranges are accepted and rejected as by Kubernetes' parsers. */
 import test from 'ava';
 import { isWithin, parseCidr } from '#src/api/cidr.ts';
 import { parseCron } from '#src/api/cron.ts';
 
-test('schedules are read as cron reads them', (t) => {
+test('parseCron parses steps, ranges, lists, names, @every and @hourly', (t) => {
   t.like(parseCron('*/20 1-3,5 * JAN mon'), {
     minutes: new Set([0, 20, 40]),
     hours: new Set([1, 2, 3, 5]),
@@ -28,7 +28,7 @@ const wrongSchedules: [string, string][] = [
   ['@every now', 'failed to parse duration @every now: time: invalid duration'],
 ];
 for (const [schedule, message] of wrongSchedules) {
-  test(`the schedule ${schedule} is refused`, (t) => {
+  test(`parseCron rejects the schedule ${schedule}`, (t) => {
     t.throws(() => parseCron(schedule), { message });
   });
 }
@@ -41,6 +41,6 @@ const ranges: [string, string, boolean][] = [
   ['10.0.0.0/8', '::/0', false],
 ];
 for (const [inner, outer, want] of ranges) {
-  test(`${inner} is ${want ? '' : 'not '}within ${outer}`, (t) =>
+  test(`the CIDR ${inner} is ${want ? '' : 'not '}within ${outer}`, (t) =>
     t.is(isWithin(parseCidr(inner)!, parseCidr(outer)!), want));
 }

@@ -1,4 +1,7 @@
-/** The two ways in, JSON and protobuf: what is taken, what is dropped, what is refused and how. */
+/**
+ * Tests the decoding of JSON and protobuf requests: which fields are accepted, dropped or rejected, and with which
+ * errors.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -59,7 +62,7 @@ const wrongTypes: [string, string][] = [
   ['"metadata":{"creationTimestamp":"2028-02-29T24:00:00Z"}', 'parsing time "2028-02-29T24:00:00Z": hour out of range'],
 ];
 for (const [fields, problem] of wrongTypes) {
-  test(`a wrong type is refused as Kubernetes words it: ${fields}`, (t) => {
+  test(`the decoder rejects a field of the wrong type with Kubernetes' message: ${fields}`, (t) => {
     const error = t.throws(() => decode(`{${HEAD},${fields}}`, 'Ignore'));
     t.true(isApiError(error, 'BadRequest'));
     t.is(error?.message, `Deployment in version "v1" cannot be handled as a Deployment: ${problem}`);
@@ -78,7 +81,7 @@ test('fieldValidation=Strict refuses unknown and repeated fields with their path
   );
 });
 
-test('fieldValidation=Warn tells them and drops them, Ignore only drops them', (t) => {
+test('fieldValidation=Warn drops unknown and duplicate fields with warnings, and Ignore drops them silently', (t) => {
   const warned = decode(SLIPS, 'Warn');
   t.deepEqual(warned.warnings, [
     'duplicate field "spec.replicas"',
@@ -94,7 +97,7 @@ test('fieldValidation=Warn tells them and drops them, Ignore only drops them', (
   });
 });
 
-test('nulls and empties go as the JSON tags say; zero stays where it is a value', (t) => {
+test('the decoder drops null and empty fields according to the Go JSON tags, but keeps a zero that is a real value', (t) => {
   const { object } = decode(
     `{${HEAD},"metadata":{"creationTimestamp":null,"labels":{},"finalizers":[],"name":"x"},"spec":{"replicas":0,"minReadySeconds":0,"paused":false,"strategy":{}},"status":{}}`,
     'Strict',
@@ -108,13 +111,13 @@ test('nulls and empties go as the JSON tags say; zero stays where it is a value'
   });
 });
 
-test('plain fields that are always written have their zero value', (t) => {
+test('the decoder fills in zero values for non-pointer fields without omitempty', (t) => {
   const given = { status: {}, spec: { template: { spec: {} }, selector: null } };
   const { object } = decodeObject(given, 'io.k8s.api.apps.v1.ReplicaSet', { fieldValidation: 'Strict' });
   t.deepEqual(plain(object), { spec: { template: { spec: { containers: [] } } }, status: { replicas: 0 } });
 });
 
-test('leaves come out in canonical form', (t) => {
+test('the decoder converts timestamps and quantities to their canonical form', (t) => {
   const { object } = decode(
     '{"apiVersion":"v1","kind":"Pod","metadata":{"creationTimestamp":"2026-11-23T10:00:00+01:00"},"spec":{"containers":[{"name":"a","resources":{"limits":{"cpu":"1000m","memory":"1024Mi"}}}]}}',
     'Strict',
@@ -126,7 +129,7 @@ test('leaves come out in canonical form', (t) => {
   });
 });
 
-test('kinds of bodies that are not stored decode from protobuf too', (t) => {
+test('request bodies such as DeleteOptions, Eviction, Scale and TokenRequest are decoded from protobuf', (t) => {
   const bodies: [string, string, Record<string, unknown>][] = [
     ['v1', 'DeleteOptions', { gracePeriodSeconds: 0, propagationPolicy: 'Background', preconditions: { uid: 'u' } }],
     ['policy/v1', 'Eviction', { metadata: { name: 'p' }, deleteOptions: { gracePeriodSeconds: 5 } }],
@@ -142,7 +145,7 @@ test('kinds of bodies that are not stored decode from protobuf too', (t) => {
   }
 });
 
-test('random and mutilated protobuf is decoded or refused with 400, nothing else', (t) => {
+test('random or corrupted protobuf is either decoded or rejected with 400', (t) => {
   const whole = encodeProtobuf(
     DEPLOYMENT,
     { apiVersion: 'apps/v1', kind: 'Deployment' },
@@ -169,7 +172,7 @@ test('random and mutilated protobuf is decoded or refused with 400, nothing else
   );
 });
 
-test('random JSON is decoded as any type, or refused with 400', (t) => {
+test('random JSON for any kind is either decoded or rejected with 400', (t) => {
   fc.assert(
     fc.property(
       fc.constantFrom(...KINDS),

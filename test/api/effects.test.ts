@@ -1,4 +1,7 @@
-/** The tables of what each field does: complete, free of what is no field, and the source of their page. */
+/**
+ * Checks that the tables of field effects list every field and only real fields, and that their documentation page is
+ * up to date.
+ */
 import test from 'ava';
 import { TABLES, type Effect } from '#src/api/effects/effects.ts';
 import { fieldsPart } from '#src/api/effects/page.ts';
@@ -8,7 +11,7 @@ import { partOf } from '#test/support/page-part.ts';
 const CORE = 'io.k8s.api.core.v1.';
 
 for (const { title, root, types } of TABLES) {
-  /** The types that a field leads to which does something here. */
+  /** The types that are reachable from the root through fields that have an effect in Kontiki. */
   const reached = new Set([root]);
   for (const type of reached) {
     for (const field of findType(`${CORE}${type}`)?.fields ?? []) {
@@ -19,14 +22,14 @@ for (const { title, root, types } of TABLES) {
     }
   }
 
-  test(`${title}: every field of ${root}, and of what it is made of, has a row`, (t) => {
+  test(`${title}: the effects table has a row for every field of ${root} and of its nested types`, (t) => {
     for (const type of reached) {
       const fields = findType(`${CORE}${type}`)?.fields.map(({ name }) => name) ?? [];
       t.deepEqual(Object.keys(types[type] ?? {}).toSorted(), fields.toSorted(), type);
     }
   });
 
-  test(`${title}: no type is described that no field leads to`, (t) => {
+  test(`${title}: the effects table describes no type that is unreachable from its root`, (t) => {
     t.deepEqual(
       Object.keys(types).filter((type) => !reached.has(type)),
       [],
@@ -34,6 +37,6 @@ for (const { title, root, types } of TABLES) {
   });
 }
 
-test('docs/reference/fields.md says of fields what the tables say (node test/scripts/fields.ts)', (t) => {
+test('docs/reference/fields.md matches the effects tables (regenerate with node test/scripts/fields.ts)', (t) => {
   t.is(partOf('fields.ts'), fieldsPart());
 });

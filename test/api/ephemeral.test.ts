@@ -1,4 +1,4 @@
-/** The subresource ephemeralcontainers: what may be added, in the words of Kubernetes. */
+/** Tests which changes the ephemeralcontainers subresource allows, with Kubernetes' error messages. */
 import test from 'ava';
 import { findKind } from '#src/api/kinds.ts';
 import type { EphemeralContainer } from '#src/api/objects/container.ts';
@@ -76,19 +76,19 @@ for (const [what, before, after, want] of [
     ['spec.ephemeralContainers: Forbidden: existing ephemeral containers "debug" may not be changed\n'],
   ],
 ] as [string, EphemeralContainer[], EphemeralContainer[], string[]][]) {
-  test(`ephemeral containers: ${what}`, (t) => {
+  test(`validation of an ephemeralcontainers update matches Kubernetes: ${what}`, (t) => {
     t.deepEqual(told(pod(...after), pod(...before)), want);
   });
 }
 
-test('a Pod with something that is refused by now can still be debugged', (t) => {
+test('an ephemeral container can be added to a stored Pod that current validation would reject', (t) => {
   const current = pod();
   const updated = pod(debug());
   for (const { spec } of [current, updated]) if (spec) spec.tolerations = [{ key: 'a', operator: 'Near', value: '1' }];
   t.deepEqual(told(updated, current), []);
 });
 
-test('ephemeral containers are not set when a Pod is made', (t) => {
+test('creating a Pod with ephemeralContainers is rejected', (t) => {
   t.deepEqual(
     validateCreate(pods, pod(debug())).map(({ field, message }) => `${field}: ${message}`),
     ['spec.ephemeralContainers: Forbidden: cannot be set on create'],

@@ -1,4 +1,4 @@
-/** The tables of rules by type and field. kube-apiserver 1.34 refuses each of these objects. */
+/** Tests the tables of validation rules per type and field. kube-apiserver 1.34 rejects each of these objects. */
 import test from 'ava';
 import { findType, TYPES } from '#src/api/facts/facts.ts';
 import { KINDS } from '#src/api/kinds.ts';
@@ -13,7 +13,7 @@ function fieldsRefused(kindName: string, object: object, more: Parameters<typeof
   return [...new Set(causes.map(({ field }) => field))].join(' ');
 }
 
-test('every row names a type and fields that exist', (t) => {
+test('every row of the validation rule tables names an existing type and existing fields', (t) => {
   for (const [end, { fields = {} }] of RULE_TABLES.flatMap((table) => Object.entries(table))) {
     const type = findType([...TYPES.keys()].find((name) => name.endsWith(`.${end}`)) ?? '');
     t.truthy(type, end);
@@ -86,7 +86,7 @@ for (const [spec, container, field] of [
   [{ volumes: [{ ephemeral: {} }] }, {}, 'volumes[0].ephemeral.volumeClaimTemplate'],
   [{ volumes: [{ projected: { sources: [item, item] } }] }, {}, 'volumes[0].projected'],
 ] as [object, object, string | undefined][])
-  test(`a Pod, and a template of one, with ${JSON.stringify([spec, container])}`, (t) => {
+  test(`field validation reports the expected field for a Pod and a Pod template with ${JSON.stringify([spec, container])}`, (t) => {
     const pod = { spec: { containers: [{ name: 'c', image: 'i', ...container }], ...spec } };
     t.is(fieldsRefused('Pod', pod), field === undefined ? '' : `spec.${field}`);
     const job = { spec: { jobTemplate: { spec: { template: pod } } } };
@@ -139,9 +139,10 @@ for (const [kind, object, fields] of [
     `${SCHEMA}.properties[a].additionalProperties`,
   ],
 ] as const)
-  test(`${kind} with ${JSON.stringify(object)}`, (t) => t.is(fieldsRefused(kind, object), fields));
+  test(`field validation reports the expected fields for a ${kind} with ${JSON.stringify(object)}`, (t) =>
+    t.is(fieldsRefused(kind, object), fields));
 
-test('a stored value may stay, but not become another wrong one', (t) => {
+test('an update may keep an invalid stored value, but may not change it to another invalid value', (t) => {
   const pod = (runAsUser: number, qosClass = 'BestEffort') => ({
     spec: { securityContext: { runAsUser } },
     status: { qosClass },

@@ -1,6 +1,7 @@
 /**
- * One stored object that a Go client cannot decode fails that client's whole list. Every write is decoded first, so kubectl, which has
- * the Go types of the built-in kinds, judges what the decoder lets through. The recorded answers do the same for definitions.
+ * A single stored object that a Go client cannot decode fails that client's whole list. Every write passes through the
+ * decoder, so this test uses kubectl, which has the Go types of the built-in kinds, to check what the decoder accepts.
+ * The recorded Kubernetes responses do the same for CRDs.
  */
 import { spawnSync } from 'node:child_process';
 import { isApiError } from '#src/api/api-error.ts';
@@ -19,7 +20,7 @@ const TIMES = [
   ],
   ...['2026-02-30T00:00:00Z', '2026-01-02T24:00:00Z', '2026-01-02', '2026-01-02t03:04:05z', '', 5],
 ];
-/** Values at the edge of each type, and beyond it. The first is valid. */
+/** Boundary and out-of-range values for each type. The first value of each list is valid. */
 const EDGES: Record<string, unknown[]> = {
   string: ['a', '\u0000\ud800', 5, true],
   boolean: [true, 'true', 1],
@@ -34,7 +35,10 @@ const EDGES: Record<string, unknown[]> = {
   FieldsV1: [{ 'f:a': {} }, 'a', [null]],
 };
 
-/** Every field is set: to the value of this round where the decoder takes it, and else to the valid one. */
+/**
+ * Builds an object with every field set: to this round's edge value if the decoder accepts it, and otherwise to the
+ * valid value.
+ */
 function filled(typeName: string, round: number, above: readonly string[] = []): Record<string, unknown> {
   const members = typeOf(typeName).fields.flatMap(({ name, type, shape }): [string, unknown][] => {
     const shaped = (item: unknown) =>
@@ -63,7 +67,7 @@ function isTaken(typeName: string, value: object): boolean {
 const kubectl = kubectls(27).at(-1)?.path;
 
 needs('kubectl', kubectl !== undefined)(
-  'kubectl decodes all that the server takes, in every field of every built-in kind',
+  'kubectl can decode every value that the API server accepts, in every field of every built-in kind',
   (t) => {
     // The Go types of the other groups are not part of kubectl.
     const kinds = KINDS.filter(
@@ -80,7 +84,7 @@ needs('kubectl', kubectl !== undefined)(
     );
     const wrong = { apiVersion: 'v1', kind: 'Pod', spec: { priority: 2 ** 31 } };
     const input = [...objects, wrong].map((object) => JSON.stringify(object)).join('\n');
-    // This command decodes into the Go types and asks no server.
+    // This kubectl command decodes into the Go types without contacting a server.
     const { stderr } = spawnSync(kubectl!, ['set', 'env', '--local', '--filename', '-', '--list'], {
       input,
       encoding: 'utf8',

@@ -1,4 +1,7 @@
-/** Values that earlier releases stored for absent fields: no longer added, and no change where a stored object has them. */
+/**
+ * Earlier releases stored default values for some absent fields. These tests check that the values are no longer added,
+ * and that removing them from a stored object does not count as a change.
+ */
 import test from 'ava';
 import { templateHash } from '#actors/deployment/template-hash.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -32,7 +35,7 @@ const podSpec = (constraint: typeof WRITTEN) => ({
 const template = (constraint: typeof WRITTEN) => ({ metadata: { labels }, spec: podSpec(constraint) });
 const REVISIONS = { group: 'apps', version: 'v1', resource: 'controllerrevisions' };
 
-test('a spread constraint and a data source are stored as they were written', async (t) => {
+test("a topology spread constraint and a claim's dataSource are stored without added defaults", async (t) => {
   const { admin, run } = await apiFixture();
   const pod = await run(admin.create<Pod>(PODS, { metadata, spec: podSpec(WRITTEN) }));
   t.deepEqual({ ...pod.spec?.topologySpreadConstraints?.[0] }, WRITTEN);
@@ -51,7 +54,7 @@ test('a quantity keeps its spelling exactly where Kubernetes keeps it', (t) => {
   t.deepEqual(Object.keys(RESPELLED).map(canonicalQuantity), Object.values(RESPELLED));
 });
 
-test('a template has the hash that it had with the stored policies', (t) => {
+test("a template's hash is the same with and without the default topology spread policies that earlier releases stored", (t) => {
   t.is(templateHash(template(WRITTEN)), templateHash(template(STORED)));
   t.not(
     templateHash(template(WRITTEN)),
@@ -64,7 +67,7 @@ for (const [resource, history] of [
   [STATEFUL_SETS, REVISIONS],
   [DAEMON_SETS, REVISIONS],
 ] as const)
-  test(`${resource.resource} of an earlier release get no new revision when the stored policies are removed`, async (t) => {
+  test(`${resource.resource} stored by an earlier release get no new revision when the default spread policies are removed`, async (t) => {
     const { admin, run, pass, controllers } = await controlPlane();
     controllers.start(1);
     const spec = { selector: { matchLabels: labels }, template: template(STORED) };
@@ -81,7 +84,7 @@ for (const [resource, history] of [
     t.deepEqual(await uids(), before);
   });
 
-test('a Pod and a Job of an earlier release accept their unchanged manifests, but no other policy', async (t) => {
+test('a Pod and a Job stored by an earlier release accept their original manifests, but not a changed nodeTaintsPolicy', async (t) => {
   const { admin, run } = await apiFixture();
   await run(admin.create<Pod>(PODS, { metadata, spec: podSpec(STORED) }));
   await run(

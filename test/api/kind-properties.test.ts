@@ -1,4 +1,4 @@
-/** What holds for objects of every kind, whatever is in them. */
+/** Property tests that hold for objects of every kind, with any content. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { convertTo, convertToStored } from '#src/api/convert.ts';
@@ -29,7 +29,7 @@ const RUNS = isLong ? 100 : 10;
 for (const kind of KINDS) {
   const name = `${kind.apiVersion} ${kind.kind}`;
 
-  test(`${name}: what was read is written, and read again unchanged, as JSON and as protobuf`, (t) => {
+  test(`${name}: a decoded object is unchanged by a round trip through JSON and through protobuf`, (t) => {
     fc.assert(
       fc.property(arbitraryObject(kind.typeName), (random) => {
         const object = decoded(kind, random);
@@ -37,14 +37,14 @@ for (const kind of KINDS) {
         equal(t, plain(decoded(kind, value as Json)), plain(object));
         const fromProtobuf = decodeProtobuf(encodeProtobuf(kind.typeName, kind, object as Json));
         equal(t, [fromProtobuf.kind, plain(fromProtobuf.object)], [kind.kind, plain(object)]);
-        // And what is stored is what is shown.
+        // Converting to the served version and back does not change the stored form.
         equal(t, convertToStored(kind, convertTo(kind, object)), convertToStored(kind, object));
       }),
       { numRuns: RUNS },
     );
   });
 
-  test(`${name}: defaults settle, rules and rows take anything`, (t) => {
+  test(`${name}: defaulting is idempotent, and validation and table rows never throw`, (t) => {
     fc.assert(
       fc.property(arbitraryObject(kind.typeName), arbitraryObject(kind.typeName), (first, second) => {
         const object = decoded(kind, first);
@@ -100,7 +100,10 @@ const rules = fc.record({
   policies: fc.array(fc.constant({ type: 'Pods', value: 4, periodSeconds: 15 }), { minLength: 1, maxLength: 2 }),
 });
 
-/** v1 has one place for the target of the CPU, which comes first again. */
+/**
+ * Moves the CPU utilization metric to the front. autoscaling/v1 has a single field for it, so it comes first after a
+ * round trip.
+ */
 function cpuFirst(metrics: Json[]): Json[] {
   const isCpu = (one: Json): boolean => {
     const resource = one['resource'] as { name: string; target: Json } | undefined;
@@ -110,7 +113,7 @@ function cpuFirst(metrics: Json[]): Json[] {
   return cpu === undefined ? metrics : [cpu, ...metrics.filter((one) => one !== cpu)];
 }
 
-test('an autoscaler read and written back as v1 is what it was as v2', (t) => {
+test('an autoscaling/v2 HorizontalPodAutoscaler is unchanged by a round trip through v1', (t) => {
   const v1 = kindNamed('autoscaling/v1', 'HorizontalPodAutoscaler');
   const v2 = kindNamed('autoscaling/v2', 'HorizontalPodAutoscaler');
   fc.assert(
@@ -146,7 +149,7 @@ test('an autoscaler read and written back as v1 is what it was as v2', (t) => {
   );
 });
 
-test('annotations that are no metrics are no reason to fail', (t) => {
+test('converting a v1 HorizontalPodAutoscaler drops malformed autoscaling.alpha annotations instead of failing', (t) => {
   const v1 = kindNamed('autoscaling/v1', 'HorizontalPodAutoscaler');
   fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (text) => {

@@ -1,4 +1,4 @@
-/** What is refused of the built-in kinds, and in which words. */
+/** Tests which objects of the built-in kinds validation rejects, and with which messages. */
 import test from 'ava';
 import type { StatusCause } from '#src/api/api-error.ts';
 import { validateCreate, validateUpdate } from '#src/api/validation.ts';
@@ -63,7 +63,7 @@ const registry = (json: string): Json => ({
 });
 const nodePort = (port: number): Json => ({ spec: { type: 'ClusterIP', ports: [{ port: 80, nodePort: port }] } });
 
-/** apiVersion, kind, fields, causes; no causes: it is taken. */
+/** Each row has the apiVersion, kind, fields and expected causes. A row without causes is valid. */
 const rows: [string, string, Json, string[]][] = [
   [DEVICES, 'ResourceClaim', wish({}), []],
   ...['', '/', '/a/b', '/a/'].map((path): [string, string, Json, string[]] => [
@@ -579,7 +579,7 @@ const rows: [string, string, Json, string[]][] = [
   ],
 ];
 for (const [index, [apiVersion, name, fields, want]] of rows.entries()) {
-  test(`${index}: ${name} is ${want.length === 0 ? 'taken' : `refused: ${want[0]}`}`, (t) => {
+  test(`${index}: creating a ${name} is ${want.length === 0 ? 'taken' : `refused: ${want[0]}`}`, (t) => {
     const kind = kindNamed(apiVersion, name);
     t.deepEqual(texts(validateCreate(kind, makeObject(kind, fields))), want);
   });
@@ -601,7 +601,7 @@ const bound = { ...claim({}), status: { phase: 'Bound' } };
 const CLAIM_IS_SETTLED =
   'spec: Forbidden: spec is immutable after creation except resources.requests and volumeAttributesClassName for bound claims';
 
-/** apiVersion, kind, before, after, causes. */
+/** Each row has the apiVersion, the kind, the object before and after the update, and the expected causes. */
 const updates: [string, string, Json, Json, string[]][] = [
   ['apps/v1', 'StatefulSet', sts({}), sts({ replicas: 5, minReadySeconds: 1 }), []],
   [
@@ -658,7 +658,8 @@ const updates: [string, string, Json, Json, string[]][] = [
     { value: 2 },
     ['value: Forbidden: may not be changed in an update.'],
   ],
-  // What was taken before it was refused may stay; another mistake in its place may not, also where the words are the same.
+  // An invalid value that an earlier release accepted may stay. Replacing it with another invalid value is rejected,
+  // even if the error message is the same.
   ['v1', 'Secret', registry('[]'), { ...registry('[]'), metadata: { labels: { a: 'b' } } }, []],
   [
     'v1',
@@ -679,13 +680,13 @@ const updates: [string, string, Json, Json, string[]][] = [
   ],
 ];
 for (const [index, [apiVersion, name, before, after, want]] of updates.entries()) {
-  test(`${index}: a change of a ${name} is ${want.length === 0 ? 'taken' : `refused: ${want[0]}`}`, (t) => {
+  test(`${index}: updating a ${name} is ${want.length === 0 ? 'taken' : `refused: ${want[0]}`}`, (t) => {
     const kind = kindNamed(apiVersion, name);
     t.deepEqual(texts(validateUpdate(kind, makeObject(kind, after), makeObject(kind, before))), want);
   });
 }
 
-test('what a Job needs is settled once it runs, and while it still has Pods', (t) => {
+test("a Job's template resources are immutable once the Job runs, and while a suspended Job still has Pods", (t) => {
   const kind = kindNamed('batch/v1', 'Job');
   const running = { startTime: NOW };
   for (const before of [

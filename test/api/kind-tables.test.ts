@@ -1,4 +1,4 @@
-/** Rows of `kubectl get` of the built-in kinds, as Kubernetes prints them. */
+/** Checks that the `kubectl get` rows of the built-in kinds match what Kubernetes prints. */
 import test from 'ava';
 import { kindOf } from '#src/api/kinds.ts';
 import { tableOf } from '#src/api/table.ts';
@@ -7,7 +7,7 @@ import type { Json } from '#test/support/api-object.ts';
 const NOW = Date.parse('2026-11-23T10:00:00Z');
 const ago = (seconds: number): string => new Date(NOW - seconds * 1000).toISOString();
 
-/** Cells by column; with `-o wide`. */
+/** Returns the cells of an object's row by column name, including the `-o wide` columns. */
 function row(apiVersion: string, kind: string, fields: Json): Json {
   const found = kindOf(apiVersion, kind)!;
   const metadata = { name: 'x', creationTimestamp: ago(300), ...(fields['metadata'] as Json) };
@@ -243,5 +243,5 @@ const rows: [string, string, string, Json, Json][] = [
   ],
 ];
 for (const [what, apiVersion, kind, fields, want] of rows) {
-  test(`the row of ${what}`, (t) => t.like(row(apiVersion, kind, fields), want));
+  test(`\`kubectl get\` shows the expected columns for ${what}`, (t) => t.like(row(apiVersion, kind, fields), want));
 }

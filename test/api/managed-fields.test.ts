@@ -1,4 +1,4 @@
-/** Who manages which field: the bookkeeping of writes, and server-side apply with its conflicts. */
+/** Tests managedFields: how writes record field ownership, and server-side apply with its conflicts. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -34,7 +34,7 @@ const writer = (manager: string, extra: { force?: boolean; time?: string; subres
 });
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-/** As the registry does it. */
+/** Updates managedFields for a write in the same way as the registry. */
 function updated(kind: typeof POD, live: KubeObject | undefined, object: KubeObject, by = writer('kubectl-create')) {
   const { managedFields: _old, ...metadata } = object.metadata ?? {};
   const bare = { ...object, metadata };
@@ -51,7 +51,7 @@ const configMap = (data: Record<string, string>): KubeObject =>
   ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c', namespace: 'default' }, data }) as KubeObject;
 const dataOf = (object: KubeObject): unknown => plain((object as { data?: unknown }).data ?? null);
 
-test('a created object belongs to its creator, in the form that Kubernetes writes', (t) => {
+test('creating an object records its creator in managedFields, in the same form as Kubernetes', (t) => {
   const object = updated(
     DEPLOYMENT,
     undefined,
@@ -113,7 +113,7 @@ test('a created object belongs to its creator, in the form that Kubernetes write
   ]);
 });
 
-test('an update takes what it changes from its manager, and what it removes from everybody', (t) => {
+test("an update takes ownership of the fields it changes, and removed fields leave every manager's entry", (t) => {
   const first = updated(CONFIGMAP, undefined, configMap({ a: '1', b: '1', c: '1' }));
   const second = updated(CONFIGMAP, first, configMap({ a: '2', b: '1' }), writer('editor', { time: LATER }));
   t.deepEqual(fieldsOf(second, 'kubectl-create'), { 'f:data': { '.': {}, 'f:b': {} } });
@@ -124,7 +124,7 @@ test('an update takes what it changes from its manager, and what it removes from
   t.deepEqual(fieldsOf(gone, 'kubectl-create'), { 'f:data': {} });
 });
 
-test('a status write is kept apart from the spec', (t) => {
+test('a status write gets its own managedFields entry with the subresource status', (t) => {
   const live = updated(POD, undefined, {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -149,7 +149,7 @@ test('a status write is kept apart from the spec', (t) => {
   });
 });
 
-test('beyond ten managers the oldest updates are joined', (t) => {
+test('beyond ten managers, the oldest managedFields updates are merged into ancient-changes', (t) => {
   let object = updated(CONFIGMAP, undefined, configMap({ k0: '0' }), writer('m0'));
   for (let i = 1; i < 15; i += 1) {
     const data = { ...(dataOf(object) as Record<string, string>), [`k${i}`]: '0' };
@@ -163,7 +163,7 @@ test('beyond ten managers the oldest updates are joined', (t) => {
   });
 });
 
-test('apply creates, changes, and removes what it applies no more', (t) => {
+test('server-side apply creates and changes fields, and removes those that are no longer applied', (t) => {
   const one = applyConfiguration(CONFIGMAP, undefined, configMap({ a: '1', b: '1' }), writer('ci'));
   t.deepEqual(plain(one.metadata?.managedFields), [
     {
@@ -180,7 +180,7 @@ test('apply creates, changes, and removes what it applies no more', (t) => {
   t.is(applyConfiguration(CONFIGMAP, two, configMap({ a: '2' }), writer('ci')), two, 'the same again changes nothing');
 });
 
-test('a field of another manager is a conflict that names it; with force it is taken', (t) => {
+test('applying a field that another manager owns is a conflict naming that manager, and force takes ownership', (t) => {
   const live = updated(CONFIGMAP, undefined, configMap({ a: '1', b: '1' }));
   const error = t.throws(() => applyConfiguration(CONFIGMAP, live, configMap({ a: '2' }), writer('ci')));
   t.true(isApiError(error, 'Conflict'));
@@ -197,7 +197,7 @@ test('a field of another manager is a conflict that names it; with force it is t
   t.deepEqual(fieldsOf(forced, 'kubectl-create'), { 'f:data': { '.': {}, 'f:b': {} } });
 });
 
-test('what two appliers want goes only when the last of them lets go', (t) => {
+test('a field shared by two appliers is removed only when both have stopped applying it', (t) => {
   const one = applyConfiguration(CONFIGMAP, undefined, configMap({ a: '1' }), writer('x'));
   const two = applyConfiguration(CONFIGMAP, one, configMap({ a: '1' }), writer('y'));
   const three = applyConfiguration(CONFIGMAP, two, configMap({}), writer('x'));
@@ -206,7 +206,7 @@ test('what two appliers want goes only when the last of them lets go', (t) => {
   t.deepEqual(dataOf(four) ?? {}, {});
 });
 
-test('who no longer applies a field leaves it to whoever has updated it: replicas stay with their autoscaler', (t) => {
+test('a field that is no longer applied remains if another manager updated it, such as replicas set by an autoscaler', (t) => {
   const deployment = (spec: object): KubeObject =>
     ({ apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'd' }, spec }) as KubeObject;
   const specOf = (object: KubeObject): unknown => plain((object as unknown as { spec: unknown }).spec);
@@ -217,14 +217,14 @@ test('who no longer applies a field leaves it to whoever has updated it: replica
     deployment({ replicas: 3, paused: true }),
     writer('hpa', { subresource: 'scale' }),
   );
-  // Both say the same for a while.
+  // For a while the applier and the autoscaler set the same value and share the field.
   const shared = applyConfiguration(DEPLOYMENT, scaled, deployment({ replicas: 3, paused: true }), writer('ci'));
   const left = applyConfiguration(DEPLOYMENT, shared, deployment({}), writer('ci'));
   t.deepEqual(specOf(left), { replicas: 3 });
   t.deepEqual(fieldsOf(left, 'hpa'), { 'f:spec': { 'f:replicas': {} } });
 });
 
-test('items of lists are told apart by their keys, in the order of the configuration', (t) => {
+test('server-side apply merges list items by key, in the order of the applied configuration', (t) => {
   const containers = (...list: object[]): KubeObject =>
     ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec: { containers: list } }) as KubeObject;
   const live = applyConfiguration(
@@ -250,7 +250,7 @@ test('items of lists are told apart by their keys, in the order of the configura
   t.regex(twice?.message ?? '', /\.spec\.containers: duplicate entries for key \[name="a"\]/);
 });
 
-/** What is there, what is applied, and what comes of it, as structured-merge-diff has it. */
+/** Each row has the live list, the applied list and the merged order that structured-merge-diff produces. */
 const ORDERS: [live: string, config: string, merged: string][] = [
   ['a', 'b', 'ab'],
   ['ax', 'an', 'axn'],
@@ -262,7 +262,7 @@ const ORDERS: [live: string, config: string, merged: string][] = [
   ['ab', '', 'ab'],
 ];
 for (const [live, config, merged] of ORDERS) {
-  test(`a list of ${live || 'nothing'} to which ${config || 'nothing'} is applied becomes ${merged}`, (t) => {
+  test(`server-side apply onto the list ${live || 'nothing'} with the configuration ${config || 'nothing'} gives ${merged}`, (t) => {
     const pod = (names: string): KubeObject =>
       ({
         apiVersion: 'v1',
@@ -280,7 +280,7 @@ for (const [live, config, merged] of ORDERS) {
   });
 }
 
-test('kubectl goes over from client-side apply without conflicts in what it has set itself', (t) => {
+test('kubectl switches from client-side to server-side apply without conflicts on the fields that it set itself', (t) => {
   const sent = configMap({ a: '1', b: '1' });
   const annotations = { 'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify(sent) };
   const withAnnotation = { ...sent, metadata: { ...sent.metadata, annotations } };
@@ -298,12 +298,12 @@ test('kubectl goes over from client-side apply without conflicts in what it has 
   t.is(refused?.message, 'Apply failed with 1 conflict: conflict with "editor" using v1: .data.a');
 });
 
-test('what was written before anyone kept books belongs to before-first-apply', (t) => {
+test('fields of an object without managedFields are assigned to before-first-apply on the first apply', (t) => {
   const applied = applyConfiguration(CONFIGMAP, configMap({ a: '1', b: '1' }), configMap({ b: '1' }), writer('ci'));
   t.deepEqual(fieldsOf(applied, 'before-first-apply'), { 'f:data': { '.': {}, 'f:a': {}, 'f:b': {} } });
 });
 
-// A simple second implementation: sets of path strings, and apply on flat maps.
+// A simple reference implementation, which uses sets of path strings and applies to flat maps.
 const path = fc.array(fc.constantFrom('f:a', 'f:b', 'k:{"n":1}', 'v:"x"'), { minLength: 1, maxLength: 3 });
 const paths = fc.array(path, { maxLength: 8 });
 const setOf = (list: string[][]): FieldSet => {
@@ -316,7 +316,7 @@ const texts = (set: FieldSet): string[] =>
     .map((one) => JSON.stringify(one))
     .toSorted();
 
-test('field sets are sets', (t) => {
+test('FieldSet union, intersection and difference agree with plain sets, and FieldsV1 round-trips', (t) => {
   fc.assert(
     fc.property(paths, paths, (left, right) => {
       const a = setOf(left);
@@ -342,13 +342,14 @@ const acts = fc.array(
   { minLength: 1, maxLength: 8 },
 );
 
-/** Data and, per manager and operation, the keys it manages. */
+/** Applies one write to the reference model, which holds the data and the keys owned by each manager and operation. */
 function model(
   state: { data: Map<string, string>; owned: Map<string, Set<string>> },
   { manager, data, apply }: Act,
   hasBooks: boolean,
 ) {
-  // Without entries updates are not kept, as in Kubernetes; the next apply begins with what it finds.
+  // As in Kubernetes, updates are not tracked while managedFields is empty. The next apply starts from the existing
+  // data.
   if (!hasBooks && !apply) {
     state.data = new Map(Object.entries(data));
     return;
@@ -380,7 +381,7 @@ function model(
   }
 }
 
-test('any series of forced applies and updates gives what a simple second implementation gives', (t) => {
+test('any sequence of forced applies and updates gives the same data and ownership as the reference model', (t) => {
   fc.assert(
     fc.property(acts, (series) => {
       const state = { data: new Map<string, string>(), owned: new Map<string, Set<string>>() };
@@ -409,14 +410,14 @@ test('any series of forced applies and updates gives what a simple second implem
 const withContainer = (container: object): KubeObject =>
   deployment({ template: { spec: { containers: [container] } } });
 
-test('the structs of a new list item belong to its writer, and go with the item', (t) => {
+test('the nested structs of a new list item are owned by its writer, and that ownership is removed with the item', (t) => {
   const first = updated(DEPLOYMENT, undefined, withContainer({ name: 'a', resources: {} }), writer('ann'));
   t.regex(JSON.stringify(fieldsOf(first, 'ann')), /"f:resources":\{\}/);
   const second = updated(DEPLOYMENT, first, withContainer({ name: 'b', resources: {} }), writer('bob'));
   t.is(fieldsOf(second, 'ann'), null);
 });
 
-test('a struct that its only applier gives up goes with the defaults in it', (t) => {
+test('a struct that its only applier stops applying is removed together with its defaulted fields', (t) => {
   const strategy = { rollingUpdate: { maxSurge: 1 } };
   const applied = applyConfiguration(DEPLOYMENT, undefined, deployment({ replicas: 1, strategy }), writer('ann'));
   const live = {
@@ -427,12 +428,12 @@ test('a struct that its only applier gives up goes with the defaults in it', (t)
   t.like(plain(after), { metadata: { name: 'web' }, spec: { replicas: 1, strategy: undefined } });
 });
 
-test('an applier owns the objects that no schema declares, beside their members', (t) => {
+test('an applier owns a schemaless object itself as well as its members', (t) => {
   const set = fieldsOfValue({ a: { b: 1 } }, { shape: 'untyped' });
   t.deepEqual(toFieldsV1(set), { 'f:a': { '.': {}, 'f:b': {} } });
 });
 
-test('items with the same key are one value: it has one manager, and an apply keeps or replaces it as a whole', (t) => {
+test('list items with a duplicate key have one manager, and an apply keeps or replaces them together', (t) => {
   const withEnv = (...env: object[]) =>
     ({
       apiVersion: 'v1',
@@ -455,7 +456,7 @@ test('items with the same key are one value: it has one manager, and an apply ke
   t.deepEqual(envOf(replaced), [{ name: 'A' }]);
 });
 
-test('an entry of a map goes with its last owner, although another manager has changed a field in it', (t) => {
+test('a map entry is removed when its last owner stops applying it, even if another manager changed a field in it', (t) => {
   const kind = { ...CONFIGMAP, custom: { managedSchema: { shape: 'untyped' } } } as Kind;
   const withRooms = (rooms: object) => ({ metadata: { name: 'x' }, rooms }) as KubeObject;
   const applied = applyConfiguration(kind, undefined, withRooms({ a: 1, b: { c: 3 } }), writer('ann'));

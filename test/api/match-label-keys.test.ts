@@ -2,7 +2,7 @@ import test from 'ava';
 import { mergeMatchLabelKeys } from '#src/api/match-label-keys.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
-test('matchLabelKeys and mismatchLabelKeys select by the labels of the Pod itself', (t) => {
+test("matchLabelKeys and mismatchLabelKeys add the Pod's own label values to its label selectors", (t) => {
   const keys = { matchLabelKeys: ['version', 'none'], mismatchLabelKeys: ['tenant'] };
   const term = { topologyKey: 'zone', labelSelector: { matchLabels: { app: 'web' } }, ...keys };
   const spread = { maxSkew: 1, topologyKey: 'zone', whenUnsatisfiable: 'DoNotSchedule' };

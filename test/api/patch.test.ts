@@ -1,4 +1,4 @@
-/** The three patches: RFC 6902, RFC 7386 and strategic merge. */
+/** Tests the three patch types: JSON Patch (RFC 6902), JSON Merge Patch (RFC 7386) and strategic merge patch. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -10,7 +10,7 @@ const DEPLOYMENT = 'io.k8s.api.apps.v1.Deployment';
 const POD_SPEC = 'io.k8s.api.core.v1.PodSpec';
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-// RFC 7386 appendix A.
+// The examples of RFC 7386, appendix A.
 const mergeCases: [string, string, string][] = [
   ['{"a":"b"}', '{"a":"c"}', '{"a":"c"}'],
   ['{"a":"b"}', '{"b":"c"}', '{"a":"b","b":"c"}'],
@@ -25,7 +25,7 @@ const mergeCases: [string, string, string][] = [
   ['{}', '{"a":{"bb":{"ccc":null}}}', '{"a":{"bb":{}}}'],
 ];
 for (const [target, patch, want] of mergeCases) {
-  test(`RFC 7386: ${target} with ${patch}`, (t) => {
+  test(`RFC 7386: merge-patching ${target} with ${patch} gives the RFC's result`, (t) => {
     t.deepEqual(plain(applyMergePatch(JSON.parse(target), JSON.parse(patch))), JSON.parse(want));
   });
 }
@@ -53,7 +53,7 @@ const jsonCases: [string, unknown, unknown[], unknown][] = [
   ['the whole document', { a: 1 }, [{ op: 'replace', path: '', value: { b: 1 } }], { b: 1 }],
 ];
 for (const [what, target, patch, want] of jsonCases) {
-  test(`RFC 6902: ${what}`, (t) => {
+  test(`RFC 6902: applyJsonPatch gives the expected result: ${what}`, (t) => {
     const before = structuredClone(target);
     t.deepEqual(plain(applyJsonPatch(target, patch)), want);
     t.deepEqual(target, before, 'the input stays as it was');
@@ -101,7 +101,7 @@ jsonRefusals.push([
   422,
   /accumulated size increase of copy is \d+, exceeding the limit 3145728$/,
 ]);
-// Two million characters, and a million lists.
+// This patch would produce only two million characters of JSON, but a million lists.
 jsonRefusals.push([
   'copies that make a million empty lists of one',
   { a: [] },
@@ -117,7 +117,7 @@ jsonRefusals.push([
   /nested deeper than 1000 levels/,
 ]);
 for (const [what, target, patch, status, message] of jsonRefusals) {
-  test(`RFC 6902 refused: ${what}`, (t) => {
+  test(`RFC 6902: applyJsonPatch rejects: ${what}`, (t) => {
     const error = t.throws(() => applyJsonPatch(target, patch), { message });
     t.true(isApiError(error) && error.status === status);
   });
@@ -230,7 +230,7 @@ for (const [what, target, patch, want] of strategicCases) {
   });
 }
 
-test('strategic merge: lists of plain values merge as sets, and $deleteFromPrimitiveList takes out', (t) => {
+test('strategic merge: lists of primitives merge as sets, and $deleteFromPrimitiveList removes items', (t) => {
   const target = { metadata: { finalizers: ['a', 'b'] } };
   const added = applyStrategicMerge(target, { metadata: { finalizers: ['b', 'c'] } }, DEPLOYMENT);
   t.deepEqual(plain(added), { metadata: { finalizers: ['a', 'b', 'c'] } });
@@ -242,12 +242,12 @@ test('strategic merge: lists of plain values merge as sets, and $deleteFromPrimi
   t.deepEqual(plain(removed), { metadata: { finalizers: ['b'] } });
 });
 
-test('strategic merge of long lists does not cost their square: the key of each item is looked at a few times', (t) => {
+test("strategic merge of long lists is not quadratic: each item's key is serialized only a few times", (t) => {
   const finalizers = Array.from({ length: 1000 }, (_, index) => `example.com/${index}`);
   const containers = finalizers.map((name) => ({ name }));
   const { stringify } = JSON;
   const merge = (...[current, patch, schema]: Parameters<typeof applyStrategicMerge>): unknown => {
-    // Keys are compared by their text.
+    // Keys are compared as JSON text, so the test counts the calls to JSON.stringify.
     let looks = 0;
     JSON.stringify = (value: unknown) => {
       looks += 1;
@@ -278,14 +278,15 @@ const strategicRefusals: [string, unknown, RegExp][] = [
   ['no object', [], /must be an object/],
 ];
 for (const [what, patch, message] of strategicRefusals) {
-  test(`strategic merge refused: ${what}`, (t) => {
+  test(`strategic merge rejects an invalid patch: ${what}`, (t) => {
     const error = t.throws(() => applyStrategicMerge({ containers: [{ name: 'a' }] }, patch, POD_SPEC), { message });
-    // Kubernetes has no reason for the first.
+    // Kubernetes returns no Status reason for a missing merge key.
     t.true(isApiError(error, what === 'no merge key' ? '' : 'BadRequest'));
   });
 }
 
-// The second implementation: lists with a merge key become objects by that key, then RFC 7386. Objects have no order.
+// The reference implementation turns each list with a merge key into an object keyed by it, and then applies RFC 7386.
+// It ignores order.
 const KEYED: Record<string, string> = { containers: 'name', env: 'name', volumeMounts: 'mountPath' };
 
 function keyed(value: unknown): unknown {

@@ -1,4 +1,7 @@
-/** Answers in protobuf: what is written reads back the same, and is what a second writer makes. */
+/**
+ * Tests protobuf responses: encoded objects decode to the same value, and the bytes match those of an independent
+ * encoder.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
@@ -14,12 +17,12 @@ const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 for (const kind of KINDS) {
   const { apiVersion } = kind;
   if (kind.group === 'apiextensions.k8s.io') {
-    test(`there is no protobuf of ${apiVersion} ${kind.kind}`, (t) => {
+    test(`encodeProtobufObject returns undefined for ${apiVersion} ${kind.kind}`, (t) => {
       t.is(encodeProtobufObject({ apiVersion, kind: kind.kind, metadata: { name: 'a' } }), undefined);
     });
     continue;
   }
-  test(`written and read again nothing is lost: ${apiVersion} ${kind.kind}`, (t) => {
+  test(`a protobuf round trip loses no field of ${apiVersion} ${kind.kind}`, (t) => {
     fc.assert(
       fc.property(arbitraryObject(kind.typeName), (random) => {
         const given = { ...random, apiVersion, kind: kind.kind };
@@ -32,7 +35,7 @@ for (const kind of KINDS) {
   });
 }
 
-test('a list is written as one of its own type, a Status too', (t) => {
+test('a list and a Status are encoded in protobuf as their own types', (t) => {
   const items = [{ metadata: { name: 'a' } }, { metadata: { name: 'b' }, data: { k: 'v' } }];
   const list = {
     kind: 'ConfigMapList',
@@ -55,7 +58,7 @@ test('a list is written as one of its own type, a Status too', (t) => {
   }
 });
 
-test('the bytes of a small object, written out', (t) => {
+test('a small ConfigMap encodes to the exact expected protobuf bytes', (t) => {
   const bytes = encodeProtobufObject({ kind: 'ConfigMap', apiVersion: 'v1', data: { b: '1', a: '2' } });
   const meta = [0x0a, 15, 0x0a, 2, ...Buffer.from('v1'), 0x12, 9, ...Buffer.from('ConfigMap')];
   const entry = (key: string, value: string) => [0x12, 6, 0x0a, 1, key.charCodeAt(0), 0x12, 1, value.charCodeAt(0)];
@@ -63,7 +66,7 @@ test('the bytes of a small object, written out', (t) => {
   equal(t, [...(bytes ?? [])], [...Buffer.from('k8s\0'), ...meta, 0x12, raw.length, ...raw]);
 });
 
-test('times, negative numbers and durations keep their value', (t) => {
+test('timestamps, negative numbers and durations survive a protobuf round trip', (t) => {
   const cases = [
     { kind: 'Lease', apiVersion: 'coordination.k8s.io/v1', spec: { renewTime: '2026-11-23T09:00:00.000042Z' } },
     { kind: 'Lease', apiVersion: 'coordination.k8s.io/v1', spec: { renewTime: '1969-12-31T23:59:58.500000Z' } },
@@ -78,7 +81,7 @@ test('times, negative numbers and durations keep their value', (t) => {
   t.like(plain(decodeProtobuf(encodeProtobufObject(long) ?? new Uint8Array()).object), { window: '90.5s' });
 });
 
-test('a frame of a watch says its length, its type and its object', (t) => {
+test('a protobuf watch frame contains its length, the event type and the object', (t) => {
   const object = Uint8Array.of(1, 2, 3);
   equal(
     t,

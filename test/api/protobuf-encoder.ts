@@ -1,4 +1,4 @@
-/** A second reading of the table, the other way: objects to protobuf, as Go's generated code writes them. */
+/** An independent protobuf encoder for tests. It uses the type table to write objects as Go's generated code does. */
 import { typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
@@ -91,7 +91,7 @@ function encodeStruct(typeName: string, object: Record<string, unknown>): number
   return typeOf(typeName).declared.flatMap((field) => encodeField(field, object));
 }
 
-/** `k8s\0` and runtime.Unknown around the object. */
+/** Encodes an object inside the `k8s\0` prefix and the runtime.Unknown envelope. */
 export function encodeProtobuf(
   typeName: string,
   { apiVersion, kind }: { apiVersion: string; kind: string },

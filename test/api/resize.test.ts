@@ -1,4 +1,4 @@
-/** The subresource resize of Pods: what may change, in the words of Kubernetes. */
+/** Tests which changes the Pod resize subresource allows, with Kubernetes' error messages. */
 import test from 'ava';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
@@ -32,7 +32,7 @@ const container = (resources: object, rest: object = {}) => ({
   spec: { containers: [{ name: 'c', resources, ...rest }] },
 });
 
-test('cpu and memory change, the generation with them, and nothing else of what is sent', async (t) => {
+test('a Pod resize changes cpu and memory and increments the generation, but ignores the other fields sent', async (t) => {
   const { status, json } = await resized(
     BURSTABLE,
     container({ requests: { cpu: '150m' }, limits: { cpu: '300m' } }, { image: 'other' }),
@@ -90,14 +90,14 @@ for (const [what, before, patch, status, want] of [
     'spec: Forbidden: Pod running on node without support for resize',
   ],
 ] as const) {
-  test(`a resize is refused: ${what}`, async (t) => {
+  test(`a Pod resize is rejected with 422: ${what}`, async (t) => {
     const answer = await resized(before, patch, status);
     t.is(answer.status, 422, answer.text);
     t.true((answer.json as { message: string }).message.includes(want), answer.text);
   });
 }
 
-test('a Pod does not grow beyond what its node has', async (t) => {
+test("a Pod resize beyond the node's allocatable resources is rejected with 403", async (t) => {
   const f = await serverFixture();
   const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } };
   await f.ask({ method: 'POST', url: '/api/v1/nodes', body: node });

@@ -1,4 +1,7 @@
-/** Strategic merge patches that are worked out: what they make of the first value, and of one that others have changed. */
+/**
+ * Tests computed strategic merge patches, applied both to the original object and to one that others have changed
+ * since.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
@@ -11,21 +14,24 @@ const web = (container: object, more: object[] = []): Record<string, unknown> =>
   spec: { replicas: 2, template: { spec: { containers: [{ name: 'web', image: 'one', ...container }, ...more] } } },
 });
 
-test('a container that is changed leaves the rest of the list to others', (t) => {
+test("a computed patch that changes one container preserves other writers' changes to the container list", (t) => {
   const change = strategicDifference(web({}), web({ image: 'two' }), DEPLOYMENT);
   const others = web({ env: [{ name: 'X', value: '1' }] }, [{ name: 'side', image: 'car' }]);
   const both = web({ image: 'two', env: [{ name: 'X', value: '1' }] }, [{ name: 'side', image: 'car' }]);
   t.deepEqual(applyStrategicMerge(others, change, DEPLOYMENT), both);
 });
 
-test('a container that is removed is removed, and the order is kept', (t) => {
+test('a computed patch removes a deleted container and preserves the order of the list', (t) => {
   const before = web({}, [{ name: 'a' }, { name: 'b' }]);
   const after = web({}, [{ name: 'b' }, { name: 'c' }]);
   t.deepEqual(applyStrategicMerge(before, strategicDifference(before, after, DEPLOYMENT), DEPLOYMENT), after);
   t.is(strategicDifference(after, structuredClone(after), DEPLOYMENT), undefined);
 });
 
-/** Items with the same key, such as a port for TCP and UDP, may change places; a set has no item twice. */
+/**
+ * Sorts and deduplicates lists for comparison. Items with the same key, such as one port for TCP and UDP, may be
+ * reordered, and a set has no duplicates.
+ */
 function ordered(value: unknown): unknown {
   if (Array.isArray(value)) return [...new Set(value.map((item) => JSON.stringify(ordered(item))))].toSorted();
   if (typeof value !== 'object' || value === null) return value;
@@ -33,7 +39,7 @@ function ordered(value: unknown): unknown {
   return entries.map(([key, member]) => [key, ordered(member)]);
 }
 
-test('the difference of any two objects makes the second of the first', (t) => {
+test('applying strategicDifference(a, b) to a gives b, for any two objects', (t) => {
   for (const type of [DEPLOYMENT, 'io.k8s.api.core.v1.Secret', 'io.k8s.api.batch.v1.CronJob']) {
     const pairs = fc.tuple(arbitraryObject(type, 6), arbitraryObject(type, 6));
     fc.assert(

@@ -1,4 +1,4 @@
-/** Rows of `kubectl get`, as Kubernetes prints them. */
+/** Checks that `kubectl get` rows match what Kubernetes prints. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
@@ -160,7 +160,8 @@ const pods: [string, object, Record<string, unknown>][] = [
   ],
 ];
 for (const [what, fields, want] of pods) {
-  test(`a Pod ${what}`, (t) => t.like(row('v1', 'Pod', { spec: { containers: [{ name: 'c' }] }, ...fields }), want));
+  test(`\`kubectl get\` shows the expected columns for a Pod ${what}`, (t) =>
+    t.like(row('v1', 'Pod', { spec: { containers: [{ name: 'c' }] }, ...fields }), want));
 }
 
 const template = {
@@ -342,10 +343,11 @@ const rows: [string, string, string, object, Record<string, unknown>][] = [
   ],
 ];
 for (const [what, apiVersion, kind, fields, want] of rows) {
-  test(`the row of ${what}`, (t) => t.like(row(apiVersion, kind, { ...fields }), want));
+  test(`\`kubectl get\` shows the expected columns for ${what}`, (t) =>
+    t.like(row(apiVersion, kind, { ...fields }), want));
 }
 
-test('every kind has one cell per column, whatever the object', (t) => {
+test('a Table row has one cell per column, for any object of any kind', (t) => {
   fc.assert(
     fc.property(
       fc.constantFrom(...KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
@@ -361,7 +363,7 @@ test('every kind has one cell per column, whatever the object', (t) => {
   );
 });
 
-test('a Table carries what was asked for beside the cells', (t) => {
+test('a Table has the requested version and list metadata, and its rows include what includeObject asks for', (t) => {
   const pods = kindOf('v1', 'Pod')!;
   const pod = { metadata: { name: 'x' }, spec: { containers: [] } };
   const metadata = tableOf(pods, [pod], {

@@ -1,4 +1,4 @@
-/** Defaults and refusals of the served kinds, as kubectl's users know them. */
+/** Tests the defaults and validation errors of the served kinds, as kubectl users see them. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
@@ -17,7 +17,7 @@ function kindNamed(apiVersion: string, kind: string): Kind {
   return found;
 }
 
-/** Decoded and defaulted, as the registry hands it to validation. */
+/** Builds an object that is decoded and defaulted, as the registry passes it to validation. */
 function make(kind: Kind, fields: Json): KubeObject {
   const metadata = { name: 'x', ...(kind.namespaced ? { namespace: 'default' } : {}), ...(fields['metadata'] as Json) };
   const given = { apiVersion: kind.apiVersion, kind: kind.kind, ...fields, metadata };
@@ -35,7 +35,7 @@ const container = { name: 'c', image: 'nginx' };
 const template = { metadata: { labels: { app: 'x' } }, spec: { containers: [container] } };
 const selector = { matchLabels: { app: 'x' } };
 
-test('a Pod gets what clients rely on', (t) => {
+test('a Pod gets the default values that clients rely on', (t) => {
   const pod = make(POD, {
     spec: {
       containers: [
@@ -115,7 +115,7 @@ test('workloads, Services, Namespaces and Secrets get their defaults', (t) => {
   t.false('stringData' in secret);
 });
 
-test('defaulting twice changes nothing', (t) => {
+test('applying defaults to an object twice gives the same result as once', (t) => {
   fc.assert(
     fc.property(
       fc.constantFrom(...KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
@@ -132,7 +132,7 @@ test('defaulting twice changes nothing', (t) => {
   );
 });
 
-test('validation of random objects gives causes and never throws', (t) => {
+test('validating a random object returns a list of causes and never throws', (t) => {
   fc.assert(
     fc.property(
       fc
@@ -358,7 +358,7 @@ const refusals: [string, Kind, Json, string][] = [
   ],
 ];
 for (const [what, kind, fields, message] of refusals) {
-  test(`${kind.kind} refused: ${what}`, (t) => {
+  test(`validation rejects a ${kind.kind} with the expected message: ${what}`, (t) => {
     const object = make(kind, fields);
     t.is(invalid(kind, object.metadata?.name ?? '', validateCreate(kind, object)).message, message);
   });
@@ -381,10 +381,10 @@ const fine: [string, Kind, Json][] = [
   ],
 ];
 for (const [what, kind, fields] of fine) {
-  test(`${what} passes`, (t) => t.deepEqual(validateCreate(kind, make(kind, fields)), []));
+  test(`validation accepts ${what}`, (t) => t.deepEqual(validateCreate(kind, make(kind, fields)), []));
 }
 
-test('a Pod names kernel settings, hosts and gates that there can be', (t) => {
+test('Pod validation rejects invalid sysctls, dnsConfig, hostAliases, readiness gates and scheduling gates', (t) => {
   const sysctls = ['foo-', 'bar..', 'kernel.shm_rmid_forced', 'net/ipv4/tcp_syncookies', '', 'kernel.shm_rmid_forced'];
   const change = {
     securityContext: { sysctls: sysctls.map((name) => ({ name, value: '1' })) },
@@ -417,7 +417,7 @@ test('a Pod names kernel settings, hosts and gates that there can be', (t) => {
   t.regex(causes[0]?.message ?? '', /^Invalid value: "foo-": must have at most 253 characters and match regex /);
 });
 
-test('an EndpointSlice names ports, machines and names that there can be', (t) => {
+test('EndpointSlice and Endpoints validation rejects invalid hostnames, node names and ports', (t) => {
   const kind = kindNamed('discovery.k8s.io/v1', 'EndpointSlice');
   const endpoint = { addresses: ['10.0.0.1'], hostname: 'a_b', nodeName: 'A b' };
   const fields = { addressType: 'IPv4', endpoints: [endpoint], ports: [{ port: 99_999 }] };
@@ -433,7 +433,7 @@ test('an EndpointSlice names ports, machines and names that there can be', (t) =
   );
 });
 
-test('the addresses of a load balancer are addresses, and belong to a Service of that type', (t) => {
+test("a Service's loadBalancer.ingress must have valid addresses, and is allowed only for type LoadBalancer", (t) => {
   const balanced = (type: string, ingress: Json[] = []): KubeObject =>
     make(SERVICE, { spec: { type, ports: [{ port: 80 }] }, status: { loadBalancer: { ingress } } });
   const why = (type: string, ...ingress: Json[]): string[] =>
@@ -453,7 +453,7 @@ function updated(kind: Kind, before: Json, after: Json): string {
   return causes.length === 0 ? '' : invalid(kind, 'x', causes).message;
 }
 
-test('a Pod may change its images and little else', (t) => {
+test('a Pod update may change images, but not the hostname or the set of containers', (t) => {
   t.is(updated(POD, spec({}), inContainer({ image: 'nginx:2', imagePullPolicy: 'Always' })), '');
   t.regex(
     updated(POD, spec({}), spec({ hostname: 'other' })),
@@ -465,7 +465,7 @@ test('a Pod may change its images and little else', (t) => {
   );
 });
 
-test('what is settled at creation is immutable', (t) => {
+test("an update may not change immutable fields such as a Deployment's selector or a Service's clusterIP", (t) => {
   t.is(
     updated(
       DEPLOYMENT,
@@ -495,7 +495,7 @@ test('what is settled at creation is immutable', (t) => {
   );
 });
 
-test('no finalizer joins an object that is being deleted', (t) => {
+test('a finalizer cannot be added to an object that is being deleted', (t) => {
   const current = make(CONFIG_MAP, { metadata: { deletionTimestamp: '2026-11-23T09:00:00Z', finalizers: ['a/b'] } });
   const after = deepCopy(current);
   after.metadata!.finalizers = ['a/b', 'a/c'];

@@ -1,4 +1,4 @@
-/** Quantities, names, selectors, ages: small values with exact texts. */
+/** Tests the parsing and exact formatting of quantities, names, selectors and ages. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { ageOf, goDuration, humanDuration } from '#src/api/human-duration.ts';
@@ -51,7 +51,7 @@ const quantities: [string, string, number, number][] = [
   ['0.0000000001', '1n', 1, 1],
 ];
 for (const [text, canonical, value, milli] of quantities) {
-  test(`quantity ${text} is ${canonical}`, (t) => {
+  test(`the quantity ${text} has the canonical form ${canonical}`, (t) => {
     const quantity = parseQuantity(text);
     t.is(formatQuantity(quantity), canonical);
     t.is(quantityValue(quantity), value);
@@ -59,7 +59,7 @@ for (const [text, canonical, value, milli] of quantities) {
   });
 }
 
-test('what is no quantity is a fault that shows the pattern', (t) => {
+test('parseQuantity rejects invalid text with QUANTITY_SYNTAX', (t) => {
   for (const text of ['', 'x', '1x', '1 Gi', '--1', '1.2.3', '1e', 'Ki', '1'.repeat(200)]) {
     t.true(
       isFault(
@@ -71,7 +71,7 @@ test('what is no quantity is a fault that shows the pattern', (t) => {
   }
 });
 
-test('quantities add and compare across formats; canonical text means the same', (t) => {
+test('quantities add and compare across formats, and the canonical text parses to the same value', (t) => {
   t.is(formatQuantity(addQuantity(parseQuantity('1Gi'), parseQuantity('512Mi'))), '1536Mi');
   t.true(compareQuantity(parseQuantity('1Gi'), parseQuantity('1G')) > 0);
   fc.assert(
@@ -116,7 +116,7 @@ for (const [what, check, value, texts] of nameCases) {
     t.deepEqual(check(value), texts));
 }
 
-test('IP addresses', (t) => {
+test('isIpv4 and isIpv6 accept valid addresses and reject malformed ones', (t) => {
   for (const ip of ['10.0.0.1', '255.255.255.255', '0.0.0.0']) t.true(isIpv4(ip), ip);
   for (const ip of ['10.0.0', '256.0.0.1', '1.2.3.4.5', '01.2.3.4', '1.2.3.4.', '']) t.false(isIpv4(ip), ip);
   for (const ip of ['::', '::1', 'fd00::10.0.0.1', '1:2:3:4:5:6:7:8', '2001:db8::ffff']) t.true(isIpv6(ip), ip);
@@ -146,8 +146,8 @@ const ages: [number, string][] = [
   [9 * 365 * 86400, '9y'],
 ];
 for (const [seconds, text] of ages)
-  test(`an age of ${seconds} s is ${text}`, (t) => t.is(humanDuration(seconds * 1000), text));
-test('no time has an unknown age', (t) => t.is(ageOf(undefined, 0), '<unknown>'));
+  test(`humanDuration formats an age of ${seconds} s as ${text}`, (t) => t.is(humanDuration(seconds * 1000), text));
+test('ageOf returns <unknown> for a missing timestamp', (t) => t.is(ageOf(undefined, 0), '<unknown>'));
 
 const labelCases: [string, boolean][] = [
   ['', true],
@@ -164,7 +164,7 @@ const labelCases: [string, boolean][] = [
   ['count<2', false],
 ];
 for (const [selector, matches] of labelCases) {
-  test(`label selector "${selector}" ${matches ? 'takes' : 'leaves'}`, (t) => {
+  test(`the label selector "${selector}" ${matches ? 'takes' : 'leaves'} an object with the sample labels`, (t) => {
     t.is(parseLabelSelector(selector).matches({ app: 'web', tier: 'front', empty: '', count: '3' }), matches);
   });
 }
@@ -177,7 +177,7 @@ for (const [ms, text] of [
   [300_000, '5m0s'],
   [3_600_000, '1h0m0s'],
 ] as const)
-  test(`Go prints ${ms} ms as ${text}`, (t) => t.is(goDuration(ms), text));
+  test(`goDuration formats ${ms} ms as ${text}`, (t) => t.is(goDuration(ms), text));
 for (const [selector, message] of [
   ['a b', "unable to parse requirement: found 'b', expected: in, notin, =, ==, !=, gt, lt"],
   ['a in x', "unable to parse requirement: found 'x', expected: '('"],
@@ -187,7 +187,7 @@ for (const [selector, message] of [
   test(`label selector "${selector}" is refused`, (t) => t.throws(() => parseLabelSelector(selector), { message }));
 }
 
-test('a LabelSelector object: absent takes nothing, empty takes all, expressions take part', (t) => {
+test('an absent LabelSelector matches nothing, an empty one matches everything, and matchExpressions are evaluated', (t) => {
   t.false(labelSelectorMatcher(undefined).matches({ a: '1' }));
   t.true(labelSelectorMatcher({}).matches({}));
   const selector = { matchLabels: { a: '1' }, matchExpressions: [{ key: 'b', operator: 'NotIn', values: ['y', 'x'] }] };
@@ -196,7 +196,7 @@ test('a LabelSelector object: absent takes nothing, empty takes all, expressions
   t.is(formatLabelSelector(selector), 'a=1,b notin (x,y)');
 });
 
-test('field selectors know the fields of their kind', (t) => {
+test('field selectors match the supported fields of a kind and reject other fields', (t) => {
   const pods = findKind({ group: '', version: 'v1', resource: 'pods' })!;
   const pod = {
     metadata: { name: 'a', namespace: 'b' },
@@ -211,14 +211,14 @@ test('field selectors know the fields of their kind', (t) => {
   t.throws(() => parseFieldSelector(pods, 'x'), { message: "invalid selector: 'x'; can't understand 'x'" });
 });
 
-test('percentages round as the caller says', (t) => {
+test('resolvePercent rounds a percentage up or down as requested', (t) => {
   t.is(resolvePercent('25%', 10, 'up'), 3);
   t.is(resolvePercent('25%', 10, 'down'), 2);
   t.is(resolvePercent(4, 10, 'up'), 4);
   t.is(resolvePercent('x', 10, 'up'), undefined);
 });
 
-test('copies are equal and separate, with or without a prototype', (t) => {
+test('deepCopy returns an equal value, and deepEqual is symmetric and ignores prototypes', (t) => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
       t.true(deepEqual(deepCopy(a), a));

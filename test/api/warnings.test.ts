@@ -1,4 +1,4 @@
-/** What is taken with a warning. */
+/** Tests which objects are accepted with a warning. */
 import test from 'ava';
 import { warningsOf } from '#src/api/warnings.ts';
 import { kindNamed, makeObject, type Json } from '#test/support/api-object.ts';
@@ -64,7 +64,7 @@ const rows: [string, string, Json, string[]][] = [
   ],
 ];
 for (const [index, [apiVersion, name, fields, want]] of rows.entries()) {
-  test(`${index}: ${name} with ${want.length} warnings`, (t) => {
+  test(`${index}: a ${name} is accepted with ${want.length} warnings`, (t) => {
     const kind = kindNamed(apiVersion, name);
     t.deepEqual(warningsOf(kind, makeObject(kind, fields)), want);
   });

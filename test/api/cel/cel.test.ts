@@ -1,4 +1,4 @@
-/** The areas of cel-spec's conformance tests, and the libraries of Kubernetes, in our own words. */
+/** Tests CEL with our own cases for the areas of cel-spec's conformance tests and for Kubernetes' CEL libraries. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import {
@@ -24,7 +24,10 @@ const BINDINGS: Record<string, unknown> = {
   nothing: null,
 };
 
-/** What it yields as JSON, or `error: …`, or `compile: …`. */
+/**
+ * Evaluates an expression and returns its value as JSON, `error: …` for a runtime error, or `compile: …` for a compile
+ * error.
+ */
 function run(expression: string, costLimit = COST): unknown {
   const variables = Object.fromEntries(Object.keys(BINDINGS).map((name) => [name, 'dyn' as const]));
   const compiled = compile(expression, { variables });
@@ -246,7 +249,7 @@ for (const [area, rows] of Object.entries(AREAS)) {
   }
 }
 
-test('a program says which variables it uses and what it yields', (t) => {
+test('a compiled CEL program reports the variables it uses and its result type', (t) => {
   const compiled = compile('a.size() > 1 && b', { variables: { a: { list: 'int' }, b: 'bool', c: 'dyn' } });
   t.true(compiled.ok);
   if (!compiled.ok) return;
@@ -254,7 +257,7 @@ test('a program says which variables it uses and what it yields', (t) => {
   t.is(typeText(compiled.program.resultType), 'bool');
 });
 
-test('known types are checked before anything runs, with the place', (t) => {
+test('CEL type errors are reported at compile time, with their position', (t) => {
   const self: CelType = {
     typeName: 'object',
     fields: new Map([['replicas', { type: 'int', property: 'replicas' }]]),
@@ -273,14 +276,14 @@ test('known types are checked before anything runs, with the place', (t) => {
   t.regex(problem('self.replicas.startsWith("a")') ?? '', /found no matching overload for 'startsWith'/);
 });
 
-test('the budget ends an evaluation, also where errors would be absorbed', (t) => {
+test('the CEL cost limit aborts an evaluation, even where `||` would absorb an error', (t) => {
   const list = `[${Array.from({ length: 20 }, (_, i) => i).join(',')}]`;
   const expression = `true && ${list}.all(a, ${list}.all(b, ${list}.all(c, a + b + c >= 0))) || true`;
   t.is(run(expression, 1000), 'error: operation cancelled: actual cost limit exceeded (1000)');
   t.is(run(expression), true);
 });
 
-test('what is too long or nests too deeply is refused, not run into the ground', (t) => {
+test('CEL rejects an expression that is too long or nested too deeply instead of crashing', (t) => {
   t.regex(String(run(`${'('.repeat(1000)}1${')'.repeat(1000)}`)), /max recursion depth exceeded/);
   t.regex(String(run(`1${' + 1'.repeat(1000)}`)), /max recursion depth exceeded/);
   t.regex(String(run(`'${'a'.repeat(200_000)}'`)), /exceeds limit/);
@@ -288,7 +291,7 @@ test('what is too long or nests too deeply is refused, not run into the ground',
   t.regex(String(run(`${'-'.repeat(5000)}x`)), /^(?:-?5|5)$/);
 });
 
-test('lazy maps evaluate what is asked for, once, and fail as it fails', (t) => {
+test('a CEL lazyMap evaluates each accessed entry once, and propagates its error', (t) => {
   let asked = 0;
   const variables = lazyMap(['good', 'bad'], (name) => {
     asked += 1;
@@ -307,7 +310,7 @@ test('lazy maps evaluate what is asked for, once, and fail as it fails', (t) => 
   t.like(evaluate('has(variables.ugly)'), { ok: true, value: false });
 });
 
-test('an authorizer is asked what the expression says', (t) => {
+test('the CEL authorizer receives the verb, resource and namespace of the expression', (t) => {
   const authorizer = authorizerValue({
     decide: ({ verb, resource, namespace }) => ({
       allowed: verb === 'get' && resource === 'pods' && namespace === 'a',
@@ -323,7 +326,7 @@ test('an authorizer is asked what the expression says', (t) => {
   t.is(evaluate("authorizer.group('').resource('pods').namespace('b').check('get').allowed()"), false);
 });
 
-test('values go from JSON and back unchanged', (t) => {
+test('JSON values are unchanged by a round trip through CEL values', (t) => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const plain = JSON.parse(JSON.stringify(value).replaceAll('-0', '0')) as unknown;
@@ -332,7 +335,7 @@ test('values go from JSON and back unchanged', (t) => {
   );
 });
 
-test('no text whatsoever makes it throw', (t) => {
+test('compiling and evaluating random CEL text never throws', (t) => {
   const words = fc.constantFrom(
     'x',
     '1',

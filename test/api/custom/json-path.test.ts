@@ -1,4 +1,4 @@
-/** The paths of printer columns. */
+/** Tests the JSONPath expressions of custom resources' printer columns. */
 import test from 'ava';
 import { firstAtPath, parseJsonPath } from '#src/api/custom/json-path.ts';
 
@@ -30,7 +30,7 @@ for (const [text, want] of [
   ['.spec.crew[?(@.age<=9)].name', 'a'],
   ['..age', 9],
 ] as const)
-  test(`${text} is ${want}`, (t) => {
+  test(`the JSONPath ${text} evaluates to ${want}`, (t) => {
     const path = parseJsonPath(text);
     t.truthy(path);
     t.is(firstAtPath(OBJECT, path ?? []), want);
