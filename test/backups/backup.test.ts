@@ -6,7 +6,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
 import { put } from '#test/consensus/replica/cluster.ts';
 
-test('a client that stops reading its backup is cut off, and the store frees its history again', async (t) => {
+test('a client that stops reading its backup is disconnected, and the store frees the history it had pinned', async (t) => {
   const store = createStore();
   let index = 0;
   const apply = (command: Parameters<typeof encodeCommand>[0]): void => {
@@ -52,7 +52,7 @@ test('a client that stops reading its backup is cut off, and the store frees its
   t.true(store.historyBytes < 10_000, `${store.historyBytes} bytes`);
 });
 
-test('a value that is not what was written cuts the backup off, and nothing else', async (t) => {
+test('a corrupted stored value aborts the backup with an error that names its key', async (t) => {
   const store = createStore();
   const entry = (command: Parameters<typeof encodeCommand>[0]): unknown =>
     store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand(command) });

@@ -1,4 +1,4 @@
-/** Which backup is restored when the user names none. */
+/** Tests which backup is restored when the user does not name one. */
 import test from 'ava';
 import { backupKeyId } from '#src/backups/backup-key.ts';
 import { firstWithVolumes, lastBackups } from '#src/backups/choose-backup.ts';
@@ -18,18 +18,18 @@ function placeWith(...backups: { cluster: string; day: number; index: number; ke
   return { ...memoryPlace(files), files, list: () => Promise.resolve([...files.keys()]) };
 }
 
-test('the last backup is the one written last, though an earlier one was named by a clock that was ahead', async (t) => {
+test('lastBackups picks the backup written last, even if an earlier one has a later name from a clock that was ahead', async (t) => {
   const place = placeWith({ cluster: 'old', day: 20, index: 5 }, { cluster: 'old', day: 2, index: 9 });
   t.deepEqual(await lastBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
 });
 
-test('a damaged newest backup is not silently passed over', async (t) => {
+test('lastBackups does not silently skip a damaged newest backup', async (t) => {
   const place = placeWith({ cluster: 'old', day: 1, index: 5 });
   place.files.set(backupName('old', 2 * DAY_MS), new Uint8Array(9));
   t.deepEqual(await lastBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
 });
 
-test('of several clusters those that the key opens are meant, the latest first', async (t) => {
+test('with backups of several clusters, lastBackups returns those that the key decrypts, newest first', async (t) => {
   const place = placeWith(
     { cluster: 'a', day: 1, index: 5 },
     { cluster: 'b', day: 2, index: 9 },

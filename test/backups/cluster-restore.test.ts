@@ -1,4 +1,7 @@
-/** The restore of a whole cluster: the plan from a backup's state, and the run on the new cluster. Real nodes: test/e2e/cluster-restore.long.test.ts. */
+/**
+ * Tests the restore of a whole cluster: planning from a backup's state, and running the plan on the new cluster. For
+ * real nodes, see test/e2e/cluster-restore.long.test.ts.
+ */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -20,7 +23,7 @@ const CLAIMS = ['data', 'broken', 'unsaved', 'files', 'plain', 'cache'];
 const propose = async ({ plane }: RestoreWorld, operations: Operation[]): Promise<unknown> =>
   await plane.run(plane.replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
 
-/** The backup has the content of `data` and `files`, and a damaged index of `broken`. */
+/** Simulates a lost cluster whose backup has the content of `data` and `files`, and a damaged index for `broken`. */
 async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterPlan }> {
   const world = await RestoreWorld.create();
   await world.apply(
@@ -62,7 +65,7 @@ async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterPlan }
 const volumeOf = async (world: RestoreWorld, claim: string): Promise<PersistentVolume> =>
   (await world.get<PersistentVolume>('PersistentVolume', await world.volumeOf(claim)))!;
 
-test('the plan names each volume without data, moves the others to the new node, and frees Pods from lost nodes', async (t) => {
+test('a cluster restore plan names each volume without data, moves the others to the new node, and unbinds Pods from lost nodes', async (t) => {
   const { world, plan } = await lostCluster();
   t.deepEqual(
     plan.volumes.map(({ claim, fate }) => `${claim} ${fate}`),
@@ -97,7 +100,7 @@ test('the plan names a replicated volume without a PersistentVolume, and drops i
   t.deepEqual(kept.toSorted(), [await world.volumeOf('broken'), await world.volumeOf('unsaved')].toSorted());
 });
 
-test('a restore with a failed volume is not finished, and the next run fills only that one', async (t) => {
+test('a cluster restore with a failed volume stays unfinished, and the next run fills only that volume', async (t) => {
   const { world, plan } = await lostCluster();
   await propose(world, plan.operations);
   const { admin: client, clock, run } = world.plane;

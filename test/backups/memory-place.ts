@@ -1,4 +1,4 @@
-/** A place for backups in memory, with the key under which the fixtures were written. */
+/** An in-memory backup destination, and the key that the fixtures were encrypted with. */
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';

@@ -1,4 +1,7 @@
-/** What a restore does with claims, snapshots and saved states, and that a rehearsal touches nothing of the original. */
+/**
+ * Tests how a restore handles claims, snapshots and the states it saves for undo, and that a rehearsal does not touch
+ * the original namespace.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -55,7 +58,7 @@ const contentOf = async (world: RestoreWorld, claim: string): Promise<string | u
 const fatesOf = ({ volumes }: Plan): string[] =>
   volumes.map(({ claim, fate, volume = '' }) => `${claim} ${fate} ${volume}`.trim());
 
-test('a claim that the preview keeps stays, though its StatefulSet deletes claims with itself and its Pods', async (t) => {
+test("a restore keeps a claim that its preview keeps, even if the StatefulSet's retention policy is Delete", async (t) => {
   const world = await worldWith(
     setText('s', 'persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Delete }'),
   );
@@ -77,7 +80,7 @@ test('a claim that the preview keeps stays, though its StatefulSet deletes claim
   );
 });
 
-test('claims of hand-made volumes get their own back, a copy gets none of them, and a snapshot is not taken again', async (t) => {
+test('a restore rebinds claims to their static PersistentVolumes, a copy uses none of them, and VolumeSnapshots are not re-created', async (t) => {
   const world = await worldWith(
     ...[handMadeText('one'), handMadeText('two'), snapshotText('monday', 'orders')],
     ...[claimText('orders', 'hand', 'volumeName: one'), claimText('cache', 'hand', 'volumeName: two')],
@@ -104,7 +107,7 @@ test('claims of hand-made volumes get their own back, a copy gets none of them, 
   t.deepEqual(await world.list('VolumeSnapshot'), []);
 });
 
-test('each restore saves a state of its own; undo goes back one by one, and only --forget deletes data', async (t) => {
+test('each restore saves its own undo state; undo goes back one restore at a time, and only --forget deletes data', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const saved = await world.backUp();
   for (const day of ['tuesday', 'friday']) {
@@ -133,7 +136,7 @@ test('each restore saves a state of its own; undo goes back one by one, and only
   t.deepEqual([...world.content.values()], ['data sunday']);
 });
 
-test('a plan that the namespace has outdated is refused before its first write', async (t) => {
+test('a restore is rejected before its first write if the namespace has changed since the plan', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const client = dying(world.plane.admin);
   const saved = await world.backUp();
@@ -157,7 +160,7 @@ const LATE_CLAIM =
 const quiet = (): void => undefined;
 const RUNNING = { code: 'RESTORE_RUNNING' };
 
-/** A restore that has saved the state, and whose node then stands still until `wake`. */
+/** Starts a restore whose node freezes after saving the undo state, until `wake` is called. */
 async function frozen(world: RestoreWorld, saved: Backup): Promise<{ wake: () => void; end: Promise<unknown> }> {
   const { admin, run, pass } = world.plane;
   const { promise: awake, resolve: wake } = Promise.withResolvers<void>();
@@ -171,7 +174,7 @@ async function frozen(world: RestoreWorld, saved: Backup): Promise<{ wake: () =>
   return { wake, end };
 }
 
-test('while a restore runs, however long, no other restore, undo or forget of the namespace does', async (t) => {
+test('a running restore blocks any other restore, undo or forget of the namespace, however long it takes', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const { run, pass, clock } = world.plane;
   const saved = await world.backUp();
@@ -188,7 +191,7 @@ test('while a restore runs, however long, no other restore, undo or forget of th
   t.deepEqual((await done(world, planForget(localOf(world)))).forgets?.saved, [1, 2]);
 });
 
-test('while a restore waits for its Pods, a forget is refused and an undo is not', async (t) => {
+test('while a restore waits for its Pods, a forget is rejected and an undo is allowed', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const { run, pass, clock } = world.plane;
   const saved = await world.backUp();
@@ -201,7 +204,7 @@ test('while a restore waits for its Pods, a forget is refused and an undo is not
   t.deepEqual(await run(first), []);
 });
 
-test('a restore whose node stands still is replaced, and writes nothing when the node wakes', async (t) => {
+test('a restore on a frozen node is taken over by another, and writes nothing when that node resumes', async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const { run, pass } = world.plane;
   const saved = await world.backUp();
@@ -209,7 +212,7 @@ test('a restore whose node stands still is replaced, and writes nothing when the
   const { wake, end } = await frozen(world, saved);
   const steps: string[] = [];
   const again = await run(planned(world, saved));
-  // The first wakes while the second has the Lease.
+  // The first restore resumes while the second holds the Lease.
   const say = (step: string): void => void (steps.push(step), step.startsWith('has saved') && wake());
   t.deepEqual(await run(again.run(say)), []);
   t.regex(steps[0]!, /^waits 30 s for the Lease/);
@@ -220,7 +223,7 @@ test('a restore whose node stands still is replaced, and writes nothing when the
   t.is(await contentOf(world, 'data'), 'data friday');
 });
 
-test('a forget does not delete a newer state that has the number which its plan named', async (t) => {
+test('a stale forget plan does not delete a newer saved state that has the same number', async (t) => {
   const world = await worldWith('{ apiVersion: v1, kind: ConfigMap, metadata: { name: c } }');
   const saved = await world.backUp();
   const restoreOver = async (word: string): Promise<void> => {
@@ -236,7 +239,7 @@ test('a forget does not delete a newer state that has the number which its plan 
   t.like(await world.get('ConfigMap', 'c'), { data: { word: 'friday' } });
 });
 
-test('the plan of an undo does not promise the content of a local-path volume, and says what became of its node', async (t) => {
+test("an undo plan marks a local-path volume's content as unchecked, and reports the state of its node", async (t) => {
   const world = await worldWith(claimText('data', 'replicated'));
   const saved = await world.backUp();
   await world.apply(
@@ -255,7 +258,7 @@ test('the plan of an undo does not promise the content of a local-path volume, a
   t.regex(await words(), /^files .* on n1, which joined after the volume was made/m);
 });
 
-test('claims whose content is in no backup are named, unless they need none', async (t) => {
+test('coverageOf lists the claims whose content is in no backup, except those that need none', async (t) => {
   const annotated = (value: string): string =>
     claimText(value, 'local-path', '', `annotations: { kontiki/backup: ${value} }`);
   const world = await worldWith(
@@ -271,7 +274,7 @@ test('claims whose content is in no backup are named, unless they need none', as
   });
 });
 
-test('a rehearsal writes nothing of the original, and its Pods have no way to its data', async (t) => {
+test("a restore rehearsal writes nothing in the original namespace, and its Pods cannot reach the original's data", async (t) => {
   const container = (more: string): string => `{ containers: [{ name: c, image: a, ${more} }] }`;
   const apart =
     'affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: a, namespaces: [shop], labelSelector: {} }] } }';
@@ -302,7 +305,7 @@ test('a rehearsal writes nothing of the original, and its Pods have no way to it
     spec: { persistentVolumeReclaimPolicy: 'Retain' },
   });
   const saved = await world.backUp();
-  // The original's volume is free, and would suit the copy's claim.
+  // Frees the original's volume, which would then match the copy's claim.
   await world.delete('Deployment', 'web');
   await world.delete('VolumeSnapshot', 'monday');
   await world.delete('PersistentVolumeClaim', 'orders');
@@ -360,7 +363,7 @@ test('a rehearsal writes nothing of the original, and its Pods have no way to it
   );
 });
 
-test('a plan names the claims whose data does not come back, unless the user has asked to keep them', async (t) => {
+test('a restore plan lists the claims whose data is not restored, unless the user asked to keep the volumes', async (t) => {
   const world = await worldWith(
     claimText('data', 'replicated'),
     claimText('unsaved', 'replicated'),

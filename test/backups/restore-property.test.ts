@@ -1,6 +1,7 @@
 /**
- * Random namespaces are backed up, changed, and restored with each combination of flags. The restore is interrupted after a write and
- * started again. The result is what the first preview said, and `--undo` gives the state before. `test:long` interrupts after every write.
+ * Random namespaces are backed up, changed, and restored with each combination of flags. The restore is interrupted
+ * after a write and started again. The result must match the first preview, and `--undo` must restore the previous
+ * state. `test:long` interrupts after every write.
  */
 import test, { type ExecutionContext } from 'ava';
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
@@ -34,7 +35,10 @@ const KINDS = [
 ];
 const SETTLE_MS = 8000;
 
-/** What a user sees of an object. `life` changes when it is created again, and `data` is the content of a claim. */
+/**
+ * The user-visible state of an object. `life` changes when the object is re-created, and `data` is the content of a
+ * claim.
+ */
 interface Seen {
   life: string;
   form: string;
@@ -79,7 +83,7 @@ async function stateOf(world: RestoreWorld): Promise<State> {
   return state;
 }
 
-/** An empty list and an absent one are the same. */
+/** A JSON replacer that treats an empty list as absent. */
 const sortedKeys = (_key: string, value: unknown): unknown =>
   Array.isArray(value) && value.length === 0
     ? undefined
@@ -166,7 +170,10 @@ const CHANGES: ((world: RestoreWorld, prng: Prng) => Promise<unknown>)[] = [
   },
 ];
 
-/** The state that the preview promises, from what the test saw before and at the time of the backup. */
+/**
+ * Checks the restored state against what the preview promised, using the states observed at backup time and before the
+ * restore.
+ */
 function checkPromise(
   t: ExecutionContext,
   plan: Plan,
@@ -219,7 +226,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
   const local = (client: Client) => ({ client, clock: plane.clock, to: 'shop' });
   const restore = (client: Client) => planRestore({ ...local(client), ...saved, ...flags, uuid });
   const undo = (client: Client) => planUndo(local(client));
-  /** Returns the number of writes; undefined: it was interrupted. */
+  /** Runs a restore and returns the number of writes, or undefined if it was interrupted. */
   async function run(plan: (client: Client) => Promise<Restore>, writesMax = Infinity): Promise<number | undefined> {
     const client = dying(plane.admin, writesMax);
     const troubles = await plane.run(plan(client).then((one) => one.run(() => undefined))).catch((error: unknown) => {
@@ -227,7 +234,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
       return ['died'];
     });
     if (client.writes.length < writesMax) t.deepEqual(troubles, []);
-    // Controllers go on, for a moment or until all has settled.
+    // The controllers keep running, either briefly or until everything has settled.
     await plane.pass(troubles.length > 0 && prng.chance(0.5) ? 10 : SETTLE_MS);
     return troubles.length > 0 ? undefined : client.writes.length;
   }
@@ -265,7 +272,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
     if (isUndoable && (await run(undo, 1 + prng.below(40))) === undefined) await run(undo);
     await run((client) => planForget(local(client)));
     const expected = new Map(before);
-    // A restore never writes the owners of a snapshot: it only takes away one that would delete it.
+    // A restore never adds owners to a snapshot. It only removes an owner that would get the snapshot deleted.
     const friday = (await stateOf(world)).get('VolumeSnapshot friday');
     if (friday?.owners === '')
       expected.set('VolumeSnapshot friday', { ...before.get('VolumeSnapshot friday')!, owners: '' });
@@ -295,7 +302,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
 
 for (let seed = 0; seed < (isLong ? 24 : 4); seed += 1)
   test.serial(
-    `seed ${seed}: a restore does what its preview says, however it is interrupted, and can be undone`,
+    `seed ${seed}: a restore matches its preview wherever it is interrupted, and can be undone`,
     scenario,
     seed,
   );

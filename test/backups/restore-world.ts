@@ -1,6 +1,7 @@
 /**
- * A cluster for tests of restores: the real API and controllers in virtual time, with one node, a scheduler and two drivers played by the
- * test. The content of a volume is a word, which goes with its PersistentVolume as real data would.
+ * A cluster for restore tests: the real API and controllers in virtual time, with one node, and a fake scheduler and
+ * two fake storage drivers. The content of a volume is a string, which is deleted with its PersistentVolume as real
+ * data would be.
  */
 import { readFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';
@@ -58,7 +59,7 @@ export interface Backup {
   volumes: VolumeContents;
 }
 
-/** What the drivers and the backups need of a cluster. */
+/** The parts of a control plane that the fake drivers and the backups use. */
 export type Plane = Pick<ControlPlane, 'admin' | 'run' | 'pass'> & {
   clock: Clock;
   log: Log;
@@ -67,7 +68,7 @@ export type Plane = Pick<ControlPlane, 'admin' | 'run' | 'pass'> & {
 
 export class RestoreWorld<P extends Plane = ControlPlane> {
   readonly plane: P;
-  /** By the name of the PersistentVolume. */
+  /** The content of each volume, keyed by PersistentVolume name. */
   readonly content = new Map<string, string>();
   readonly copies = new Map<string, number>();
   #count = 0;
@@ -86,7 +87,10 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     return await RestoreWorld.on(plane, [JSON.stringify(node), ...definitions]);
   }
 
-  /** On a cluster that has its controllers, and a node n1 unless that is among `manifests`. */
+  /**
+   * Creates the world on a control plane whose controllers are running. The cluster must have a Node n1, unless
+   * `manifests` creates it.
+   */
   static async on<P extends Plane>(plane: P, manifests: readonly string[] = []): Promise<RestoreWorld<P>> {
     const world = new RestoreWorld(plane);
     await world.apply([CLUSTER, ...manifests].join('\n---\n'));
@@ -101,7 +105,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     return this.plane.admin.kinds().find(({ kind }) => kind === name)!;
   }
 
-  /** Objects with a namespace go to `shop`. */
+  /** Applies YAML documents. Namespaced objects go into the namespace `shop`. */
   async apply(text: string): Promise<void> {
     for (const document of parseAllDocuments(text)) {
       const object = document.toJS() as KubeObject;
@@ -121,7 +125,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     return (await this.plane.run(this.plane.admin.list<T>(this.kind(kind), place))).items;
   }
 
-  /** Nothing happens to an object that does not exist. */
+  /** Patches an object, and does nothing if it does not exist. */
   async patch(kind: string, name: string, body: object): Promise<void> {
     await this.plane.run(
       found(this.plane.admin.patch(this.kind(kind), name, { type: 'merge', body }, this.#place(kind))),
@@ -136,7 +140,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
     return (await this.get<PersistentVolumeClaim>('PersistentVolumeClaim', claim))?.spec?.volumeName ?? '';
   }
 
-  /** Each bound claim gets the content `NAME WORD`. */
+  /** Sets the content of each bound claim to its name followed by `word`. */
   async write(word: string): Promise<void> {
     for (const claim of await this.list<PersistentVolumeClaim>('PersistentVolumeClaim'))
       if (isBound(claim)) this.content.set(claim.spec?.volumeName ?? '', `${claim.metadata.name} ${word}`);
@@ -192,7 +196,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
         ...claims.list().map((claim) => this.#provision(claim)),
         ...volumes.list().map((volume) => this.#reclaim(volume)),
       ];
-      // What was outdated is tried again after the change that made it so.
+      // Failures are ignored: a write that was stale is retried after the change that made it stale.
       await Promise.allSettled(work);
     };
     let isDue = false;
@@ -256,7 +260,10 @@ async function schedule(
   if (waiting.length === 0) await client.batch([{ verb: 'bind', namespace, name, uid, node: 'n1' }]);
 }
 
-/** A client whose process dies after so many writes; `writes` says what it wrote. Its Lease is exempt, so that the next run can follow at once. */
+/**
+ * Wraps a client so that its process appears to crash after `writesMax` writes. `writes` lists what it wrote. Lease
+ * writes are exempt, so that the next run can start at once.
+ */
 export function dying(client: Client, writesMax = Infinity): Client & { writes: string[] } {
   const writes: string[] = [];
   const mortal = <T extends keyof Client>(verb: T, isWrite: boolean): Client[T] =>

@@ -1,4 +1,4 @@
-/** One namespace comes back from a backup: its objects in the form and order in which the cluster takes them. */
+/** Tests restoring one namespace from a backup, with its objects in a form and order that the cluster accepts. */
 import test, { type ExecutionContext } from 'ava';
 import { parseAllDocuments } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
@@ -139,7 +139,7 @@ const ALL = [
   'added | Job import',
 ];
 
-test('a namespace that was deleted comes back with everything that people wrote', async (t) => {
+test('restoring a deleted namespace brings back every object that users created', async (t) => {
   const { plane, source } = await begun(t);
   await plane.run(plane.admin.delete(kindOf('v1', 'Namespace')!, 'shop'));
   await plane.pass(30_000);
@@ -156,7 +156,7 @@ test('a namespace that was deleted comes back with everything that people wrote'
   t.deepEqual([shown(again.plan), again.troubles], [[], []], 'there is nothing more to do');
 });
 
-test('beside the one that is there, it gets ports and rights of its own', async (t) => {
+test('a namespace restored under another name gets new node ports, and RoleBindings that refer to the new namespace', async (t) => {
   const { plane, source } = await begun(t);
   const { plan, troubles, steps } = await restored(plane, source, { to: 'shop-2' });
   t.deepEqual([shown(plan), troubles], [ALL, []]);
@@ -167,7 +167,7 @@ test('beside the one that is there, it gets ports and rights of its own', async 
   t.deepEqual([(await pods(plane)).length, (await pods(plane, 'shop-2')).length], [3, 3]);
 });
 
-test('in its place only what differs is changed, and what came later goes', async (t) => {
+test('an in-place restore changes only the objects that differ, and deletes those created after the backup', async (t) => {
   const { plane, source } = await begun(t);
   const { admin } = plane;
   const namespace = { namespace: 'shop' };
@@ -276,7 +276,7 @@ for (const [mode, shared] of [
   ['ReadWriteOnce', false],
   ['ReadWriteMany', true],
 ] as const)
-  test(`a claim in use (${mode}) gets the volume of the backup, and its Pod starts anew with it`, used, mode, shared);
+  test(`a restore gives a claim in use (${mode}) the backup's volume, and restarts its Pod`, used, mode, shared);
 
 const LOUD = `
 apiVersion: batch/v1
@@ -297,7 +297,7 @@ metadata: { name: outside, namespace: shop }
 spec: { type: LoadBalancer, selector: { app: web }, ports: [{ port: 80 }] }
 `;
 
-test('a rehearsal restores a quiet copy, sees its Pods ready, and removes it', async (t) => {
+test('a restore rehearsal creates an isolated copy of a namespace, waits for its Pods to be ready, and deletes it', async (t) => {
   const { plane } = await begun(t);
   await applied(plane, LOUD);
   const source = await backedUp(plane);
@@ -357,7 +357,7 @@ test('a rehearsal restores a quiet copy, sees its Pods ready, and removes it', a
   await t.throwsAsync(plane.run(client.get(kindOf('v1', 'Namespace')!, 'kontiki-rehearsal')), { message: /not found/ });
 });
 
-test('a custom resource comes back although it is refused today, as an integer above 2^63 is', async (t) => {
+test('a restore brings back a custom resource that validation would now reject, such as one with an integer above 2^63', async (t) => {
   const { plane } = await begun(t);
   const { admin, run } = plane;
   const DEFINITIONS = kindOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;

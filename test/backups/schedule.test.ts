@@ -1,4 +1,4 @@
-/** Scheduled backups in a simulated cluster: who writes them, when, and what stays. */
+/** Tests scheduled backups in a simulated cluster: which node writes them, when, and which are retained. */
 import test from 'ava';
 import { openBackup } from '#src/backups/backup.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
@@ -37,7 +37,7 @@ class Operator {
   }
 }
 
-test('the named node writes at the times of the schedule, also after the leader is lost; old ones go, good ones stay', async (t) => {
+test('the configured node writes backups on schedule, also after the leader is lost, and only the newest are retained', async (t) => {
   const stage = new Stage({ seed: 41, nodes: 3 });
   await stage.cluster.up();
   const operator = new Operator(stage);
@@ -45,7 +45,7 @@ test('the named node writes at the times of the schedule, also after the leader 
   const text = `schedule: '* * * * *'\nnode: ${writer}\ndirectory: /backups\nkeep: 2\n`;
   await operator.send('POST', MAPS, settingsOf(text));
 
-  // The first is written at once, so that mistakes show.
+  // The first backup is written immediately, so that configuration errors show up early.
   await stage.pass(40_000);
   const first = await operator.files(writer, '/backups');
   t.is(first.length, 1);
@@ -69,7 +69,7 @@ test('the named node writes at the times of the schedule, also after the leader 
   t.deepEqual(stage.cluster.violations, []);
 });
 
-test('what is wrong is refused or told, does not remove good backups, and is tried again', async (t) => {
+test('invalid backup settings are rejected or reported and keep the good backups, and backups resume once corrected', async (t) => {
   const stage = new Stage({ seed: 42, nodes: 1 });
   await stage.cluster.up();
   const operator = new Operator(stage);
@@ -95,7 +95,7 @@ test('what is wrong is refused or told, does not remove good backups, and is tri
     const { message } = (await operator.send('PUT', `${MAPS}/backups`, settingsOf(text))) as { message?: string };
     await stage.pass(20_000);
     const record = await operator.record();
-    // Some mistakes show only in use.
+    // Some errors are not detected on write, only when a backup is attempted.
     t.regex(message ?? record['error'] ?? '', says);
     t.is(record['goodAt'], good['goodAt']);
   }
@@ -106,7 +106,7 @@ test('what is wrong is refused or told, does not remove good backups, and is tri
   t.is((await operator.files('n1', '/backups')).length, 2);
 });
 
-test('a backup that was asked for is written although the leader is lost', async (t) => {
+test('a backup requested on demand is written even if the leader is lost', async (t) => {
   const stage = new Stage({ seed: 43, nodes: 3 });
   await stage.cluster.up();
   const operator = new Operator(stage);
@@ -128,7 +128,7 @@ test('a backup that was asked for is written although the leader is lost', async
   t.true(after['goodAt']! > before['goodAt']!);
 });
 
-test('a backup that is asked for and fails does not hide that the last one lacks volumes', async (t) => {
+test('a failed on-demand backup does not clear the report that the last backup is missing volumes', async (t) => {
   const stage = new Stage({ seed: 44, nodes: 1 });
   await stage.cluster.up();
   const operator = new Operator(stage);
@@ -136,7 +136,7 @@ test('a backup that is asked for and fails does not hide that the last one lacks
   await stage.pass(40_000);
   const data = { ...(await operator.record()), missing: 'shop/db: refused' };
   await operator.send('PUT', `${MAPS}/backups-status`, { metadata: { name: 'backups-status' }, data });
-  // A leader reads the record when its term begins.
+  // Restarts the node, because a leader reads the backup status only when its term begins.
   stage.cluster.crash('n1', 'power');
   stage.cluster.start('n1');
   await stage.pass(20_000);
@@ -149,7 +149,7 @@ test('a backup that is asked for and fails does not hide that the last one lacks
   t.like(after, { asked: undefined, missing: 'shop/db: refused' });
 });
 
-test('backups that follow each other within a second have names of their own', async (t) => {
+test('backups taken within the same second get different names', async (t) => {
   const stage = new Stage({ seed: 45, nodes: 1 });
   await stage.cluster.up();
   const operator = new Operator(stage);
@@ -163,7 +163,7 @@ test('backups that follow each other within a second have names of their own', a
   t.is((await operator.files('n1', '/backups')).length, 4);
 });
 
-test('backups and rehearsals go on after the clock was 20 days ahead for 20 s', async (t) => {
+test('backups and rehearsals continue after the clock was 20 days ahead for 20 s', async (t) => {
   const stage = new Stage({ seed: 46, nodes: 1 });
   await stage.cluster.up();
   const operator = new Operator(stage);
@@ -186,7 +186,7 @@ test('backups and rehearsals go on after the clock was 20 days ahead for 20 s', 
   t.true(Date.parse(after['next']!) <= clock.wallMs() + DAY_MS);
 });
 
-test('no backup is written while the cluster is being restored, and one is as soon as that has finished', async (t) => {
+test('no backup is written during a cluster restore, and one is written as soon as it finishes', async (t) => {
   const stage = new Stage({ seed: 47, nodes: 1 });
   await stage.cluster.up();
   const operator = new Operator(stage);

@@ -1,4 +1,7 @@
-/** What the first release with `restore --undo` and with the files of local-path claims in backups has stored still opens. */
+/**
+ * Checks that data is still readable that was stored by the first release with `restore --undo` and with backups of
+ * local-path files.
+ */
 import { mkdtempSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,8 +20,8 @@ import { RestoreWorld } from './restore-world.ts';
 const fixture = (name: string): unknown =>
   JSON.parse(readFileSync(new URL(`../fixtures/${name}`, import.meta.url), 'utf8'));
 
-/** The Secrets of one saved state, and the PersistentVolume that its restore has set aside. */
-test('a state that a restore has saved comes back with its objects and its volume', async (t) => {
+/** The fixture has the Secrets of one saved state, and the PersistentVolume that its restore set aside. */
+test('an undo state saved by an earlier release is restored with its objects and its volume', async (t) => {
   const world = await RestoreWorld.create();
   const { admin, clock } = world.plane;
   const objects = fixture('restore-saved-1.json') as KubeObject[];
@@ -39,7 +42,7 @@ test('a state that a restore has saved comes back with its objects and its volum
   });
 });
 
-test('the files of a claim come back from a backup with their content, modes and links', async (t) => {
+test("a claim's files are restored from an earlier release's backup with their content, modes and symlinks", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-files-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const stored = Object.entries(fixture('claim-files-backup-1.json') as Record<string, string>);

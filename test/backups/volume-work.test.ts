@@ -1,11 +1,11 @@
-/** The snapshots that backups leave on volumes which are no longer backed up. */
+/** Tests the cleanup of the snapshots that backups leave on volumes that are no longer backed up. */
 import test from 'ava';
 import { createVolumeWork } from '#src/backups/volume-work.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeContent } from '#src/volumes/records/volume-content.ts';
 import { byHand } from '../support/hand-clock.ts';
 
-test("a deleted volume loses a backup's snapshot that a crash has left unfinished; a failure to delete it is reported", async (t) => {
+test('a backup snapshot left unfinished by a crash is removed from a deleted volume, and a failure to remove it is reported', async (t) => {
   const { clock } = byHand();
   let record = { id: 'pvc-1', snapshots: [{ id: 'backup-1' }, { id: 'monday', nodes: ['a'] }] } as VolumeRecord;
   let isRefused = true;

@@ -1,4 +1,4 @@
-/** Volumes in backups: each night only what has changed, and every night that is kept comes back whole. */
+/** Tests volume backups: each nightly backup stores only the changes, and every retained backup restores completely. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -20,7 +20,7 @@ const PAGES = isLong ? 6000 : 2000;
 const FIXTURE = new URL('../fixtures/volume-backup.json', import.meta.url);
 type Content = Map<number, Uint8Array>;
 
-/** A page that can be compressed to a few bytes, and tells which write it was. */
+/** Returns a highly compressible page that identifies the write that produced it. */
 const pageOf = (write: number): Uint8Array => new Uint8Array(Buffer.alloc(PAGE_BYTES, `write ${write} `));
 
 async function* piecesOf(pages: readonly [number, Uint8Array][]): AsyncGenerator<Piece> {
@@ -41,7 +41,7 @@ const isSame = (a: Content, b: Content): boolean =>
   a.size === b.size && [...a].every(([page, bytes]) => Buffer.compare(bytes, b.get(page) ?? new Uint8Array()) === 0);
 
 for (const seed of isLong ? [1, 2, 3] : [1])
-  test(`each kept night has the volume as it was, seed ${seed}`, async (t) => {
+  test(`every retained nightly backup restores the volume as it was that night, seed ${seed}`, async (t) => {
     const files = new Map<string, Uint8Array>();
     const place = memoryPlace(files);
     const store = { place, folder: FOLDER, crypto, key, compression };
@@ -93,8 +93,11 @@ for (const seed of isLong ? [1, 2, 3] : [1])
     );
   });
 
-/** Made by `saveVolume` of the first release with volumes in backups: two nights, of which the second shares a pack of the first. */
-test('the files of the first release with volumes in backups open whole', async (t) => {
+/**
+ * The fixture was written by `saveVolume` of the first release with volume backups. It has two nightly backups, and the
+ * second reuses a pack of the first.
+ */
+test('volume backups written by the first release that had them still restore completely', async (t) => {
   const fixture = JSON.parse(readFileSync(FIXTURE, 'utf8')) as Record<string, string>;
   const files = new Map(Object.entries(fixture).map(([name, text]) => [name, Uint8Array.fromBase64(text)]));
   const place = memoryPlace(files);

@@ -1,4 +1,4 @@
-/** Which backups stay, and what an interrupted one leaves in a directory. */
+/** Tests which backups are retained, and what an interrupted backup leaves in a directory. */
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ const rules: [title: string, rule: { keep?: number; keepDays?: number }, gone: n
   ['one alone', { keep: 1 }, [1, 2, 3, 40]],
 ];
 for (const [title, rule, gone] of rules)
-  test(`backups stay by ${title}`, (t) => {
+  test(`backup pruning follows the retention rule: ${title}`, (t) => {
     const found = surplus([...names, 'notes.txt', daysAgo(90, 'another0')], daysAgo(0), {
       clusterId: CLUSTER,
       now: steadyAt(NOW_MS),
@@ -35,12 +35,12 @@ for (const [title, rule, gone] of rules)
     );
   });
 
-test('the newest stays even if it is too old by a clock that was set back', (t) => {
+test('pruning keeps the newest backup even if a clock that was set back makes it look too old', (t) => {
   const rule = { clusterId: CLUSTER, now: steadyAt(NOW_MS), keepDays: 1 };
   t.deepEqual(surplus([daysAgo(50)], daysAgo(50), rule), []);
 });
 
-test('a directory never has half a backup under its name, and what was interrupted goes', async (t) => {
+test('a backup directory never holds a partial backup under its final name, and leftovers of interrupted writes are removed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-backups-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const target = directoryTarget(createDisk(directory), directory);
@@ -75,7 +75,7 @@ test('a clock that has just jumped ahead prunes no backup by age', (t) => {
   t.deepEqual(surplus(names, daysAgo(-60), { clusterId: CLUSTER, now, keepDays: 50 }), []);
 });
 
-test('backups that are dated in the future do not take the places of good ones, and are limited by themselves', (t) => {
+test('backups dated in the future do not displace good ones, and have their own retention count', (t) => {
   const ahead = [-20, -21, -22, -23].map((days) => daysAgo(days));
   const rule = { clusterId: CLUSTER, now: steadyAt(NOW_MS), keep: 3 };
   t.deepEqual(surplus([...names, ...ahead], daysAgo(0), rule), [daysAgo(-20), daysAgo(3), daysAgo(40)]);

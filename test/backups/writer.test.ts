@@ -1,4 +1,7 @@
-/** A share that is not mounted is an empty directory on the machine's own disk: nothing is written there as if all were well. */
+/**
+ * An unmounted network share looks like an empty directory on the machine's own disk. These tests check that a backup
+ * is not silently written there.
+ */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
@@ -21,7 +24,8 @@ const cases: [path: string, mounts: string, missing: string | undefined][] = [
   ['/var/backups', '', undefined],
 ];
 for (const [path, mounts, missing] of cases)
-  test(`${path}, where ${missing ?? 'nothing'} is missing`, (t) => t.is(unmountedIn(FSTAB, mounts, path), missing));
+  test(`unmountedIn finds ${missing ?? 'nothing'} unmounted for the path ${path}`, (t) =>
+    t.is(unmountedIn(FSTAB, mounts, path), missing));
 
 async function written(place: { isOnDataDisk: boolean; unmounted?: string }, wasApart: boolean): Promise<unknown> {
   let handle: ((from: string, payload: unknown) => Promise<unknown>) | undefined;
@@ -39,17 +43,17 @@ async function written(place: { isOnDataDisk: boolean; unmounted?: string }, was
   return await handle?.('a', { settings, credentials: undefined, wasApart });
 }
 
-test('a backup is refused where a share should be mounted, or was when the last one was written', async (t) => {
+test("a backup is rejected if its directory's share is not mounted, or was mounted at the last backup and is not now", async (t) => {
   const message =
     /^nothing is mounted at \/mnt\/backups on b: the backup would be on the same disk as the data; mount it \('mount \/mnt\/backups'\)/;
   const refused = { code: 'BACKUP_NOT_MOUNTED', message };
   await t.throwsAsync(written({ isOnDataDisk: true, unmounted: '/mnt/backups' }, false), refused);
   await t.throwsAsync(written({ isOnDataDisk: true }, true), refused);
-  // It goes on to write, for which this test has no clock.
+  // The mount check passes, and the write then fails because this test provides no clock.
   await t.throwsAsync(written({ isOnDataDisk: true }, false), { instanceOf: TypeError });
 });
 
-test('status tells of backups that are lost with the data', (t) => {
+test('the status warns when backups are on the same disk as the data', (t) => {
   const good = { triedAt: '2026-01-01T00:00:00Z', goodAt: '2026-01-01T00:00:00Z', place: '/b/x', bytes: 1 };
   const told = (disk: string): string => describeBackups({ ...good, disk }, Date.parse(good.goodAt)).join('\n');
   t.regex(told('data'), /^BACKUP is on the same disk as the data, and would be lost with it/m);
