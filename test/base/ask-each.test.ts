@@ -2,7 +2,7 @@ import test from 'ava';
 import { askEach } from '#src/base/ask-each.ts';
 import { drained } from '../support/virtual.ts';
 
-test('each node is asked once, some at a time, and the answers are in the order of the nodes', async (t) => {
+test('askEach queries each node once, at most 32 at a time, and returns the responses in node order', async (t) => {
   const nodes = Array.from({ length: 70 }, (_, at) => `n${at}`);
   const asked: { node: string; answer: PromiseWithResolvers<number> }[] = [];
   const all = askEach(nodes, (node) => {
@@ -13,7 +13,7 @@ test('each node is asked once, some at a time, and the answers are in the order 
   let answered = 0;
   for (; answered < nodes.length; await drained()) {
     t.true(asked.length > answered && asked.length - answered <= 32, 'the others wait');
-    // The last that was asked answers first.
+    // The nodes respond in reverse order.
     for (const { node, answer } of asked.slice(answered).toReversed()) {
       const number = Number(node.slice(1));
       if (number % 10 === 3) answer.reject(new Error(`${node} is away`));

@@ -4,7 +4,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 
 const POLICY = { firstMs: 100, maxMs: 500 };
 
-test('the delay doubles up to its limit, and begins again after a reset', (t) => {
+test('Backoff doubles the delay up to its limit, and starts over after a reset', (t) => {
   const backoff = new Backoff(POLICY);
   t.deepEqual(
     Array.from({ length: 5 }, () => backoff.fail()),
@@ -14,11 +14,11 @@ test('the delay doubles up to its limit, and begins again after a reset', (t) =>
   t.is(backoff.fail(), 100);
 });
 
-test('the delay stays at its limit after more failures than a number can double', (t) => {
+test('backoffMs stays at its limit after so many failures that doubling would overflow', (t) => {
   t.is(backoffMs(POLICY, 5000), 500);
 });
 
-test('with jitter, delays spread over the upper half of the full delay', (t) => {
+test('backoffMs with jitter spreads delays over the upper half of the full delay', (t) => {
   const random = createPrng(1);
   const delays = Array.from({ length: 2000 }, () => backoffMs(POLICY, 2, random));
   t.deepEqual([Math.min(...delays), Math.max(...delays)], [100, 199]);

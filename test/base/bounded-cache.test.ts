@@ -8,7 +8,7 @@ setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 
 async function usedBytes(): Promise<number> {
-  // Buffers are freed after the collection that finds them.
+  // Collects several times, because buffers are freed only after the collection that finds them unreachable.
   for (let round = 0; round < 3; round += 1) {
     collect();
     await nextTurn();
@@ -17,7 +17,7 @@ async function usedBytes(): Promise<number> {
   return heapUsed + arrayBuffers;
 }
 
-test('a full cache keeps the newest entries, and never more bytes than its limit', (t) => {
+test('a full BoundedCache keeps the newest entries and never exceeds its byte limit', (t) => {
   for (let count = 1; count < 40; count += 1) {
     const cache = new BoundedCache<string, number>({ bytesMax: 100_000 });
     for (let index = 0; index < count; index += 1) cache.set(`key ${index}`, index, 9000);
@@ -29,7 +29,7 @@ test('a full cache keeps the newest entries, and never more bytes than its limit
   }
 });
 
-test('an entry that is read stays while others pass through', (t) => {
+test('BoundedCache keeps a recently read entry while others are evicted', (t) => {
   const cache = new BoundedCache<number, string>({ bytesMax: MIB, entriesMax: 10 });
   cache.set(0, 'used');
   for (let key = 1; key < 100; key += 1) {
@@ -39,7 +39,7 @@ test('an entry that is read stays while others pass through', (t) => {
   t.is(cache.get(80), undefined);
 });
 
-test('a value that is too large is not kept, evicts nothing, and does not leave the old value of its key', (t) => {
+test("BoundedCache does not store an oversized value, evicts nothing for it, and drops the key's old value", (t) => {
   const cache = new BoundedCache<string, string>({ bytesMax: 10_000 });
   cache.set('small', 'small');
   cache.set('large', 'old');
@@ -47,7 +47,7 @@ test('a value that is too large is not kept, evicts nothing, and does not leave 
   t.deepEqual([cache.get('small'), cache.get('large')], ['small', undefined]);
 });
 
-test('replacing and deleting an entry frees its bytes', (t) => {
+test('replacing or deleting a BoundedCache entry frees its bytes', (t) => {
   const cache = new BoundedCache<string, number>({ bytesMax: 10_000 });
   cache.set('stays', 1);
   for (let round = 0; round < 100; round += 1) {
@@ -58,14 +58,14 @@ test('replacing and deleting an entry frees its bytes', (t) => {
   t.deepEqual([cache.get('stays'), cache.get('replaced'), cache.get('deleted')], [1, 99, undefined]);
 });
 
-test('views into one buffer pay for it once', (t) => {
+test('BoundedCache counts a buffer once when several entries are views into it', (t) => {
   const cache = new BoundedCache<number, Uint8Array>({ bytesMax: MIB });
   const slab = new Uint8Array(256 * 1024);
   for (let key = 0; key < 100; key += 1) cache.set(key, slab.subarray(key, key + 1));
   t.truthy(cache.get(0));
 });
 
-test('an idle entry stays for its time, and leaves after twice that time', (t) => {
+test('BoundedCache keeps an idle entry for at least the idle time, and drops it within twice that time', (t) => {
   let nowMs = 0;
   const cache = new BoundedCache<string, number>({
     bytesMax: MIB,
@@ -88,7 +88,7 @@ const entries: [what: string, make: (index: number) => [string, unknown]][] = [
   ],
 ];
 for (const [what, make] of entries)
-  test.serial(`a cache of ${what} keeps no more memory alive than its limit`, async (t) => {
+  test.serial(`a BoundedCache of ${what} retains no more memory than its limit`, async (t) => {
     const cache = new BoundedCache<string, unknown>({ bytesMax: 4 * MIB });
     const before = await usedBytes();
     for (let index = 0; index < 400; index += 1) cache.set(...make(index));
@@ -96,7 +96,7 @@ for (const [what, make] of entries)
     t.truthy(cache.get(make(399)[0]));
   });
 
-test.serial('an entry goes with the object that is its key', async (t) => {
+test.serial('a BoundedCache entry is freed when its key object is garbage collected', async (t) => {
   const cache = new BoundedCache<object, Uint8Array>({ bytesMax: 100 * MIB });
   const alive = {};
   cache.set(alive, new Uint8Array(1));

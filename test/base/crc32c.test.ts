@@ -4,7 +4,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-/** Bit by bit, from the definition. */
+/** A reference CRC-32C, computed bit by bit from the definition. */
 function slow(bytes: Uint8Array, previous = 0): number {
   let crc = ~previous;
   for (const byte of bytes) {
@@ -14,14 +14,14 @@ function slow(bytes: Uint8Array, previous = 0): number {
   return ~crc >>> 0;
 }
 
-test('RFC 3720 B.4: the vectors of iSCSI', (t) => {
+test('RFC 3720 B.4: crc32c matches the iSCSI test vectors', (t) => {
   t.is(crc32c(new Uint8Array(32)), 0x8a9136aa);
   t.is(crc32c(new Uint8Array(32).fill(0xff)), 0x62a8ab43);
   t.is(crc32c(Uint8Array.from({ length: 32 }, (_, at) => at)), 0x46dd794e);
   t.is(crc32c(text('123456789')), 0xe3069283);
 });
 
-test('any length at any place in memory, continued anywhere', (t) => {
+test('crc32c matches the reference for any length and alignment, also when continued from a previous checksum', (t) => {
   const prng = createPrng(7);
   const all = Uint8Array.from({ length: 1200 }, () => prng.below(256));
   for (let round = 0; round < 400; round += 1) {
@@ -32,7 +32,7 @@ test('any length at any place in memory, continued anywhere', (t) => {
   }
 });
 
-test('a byte that has changed is found by the difference of two sums, wherever it is', (t) => {
+test('wrongByte locates a single corrupted byte at any position from the difference of two checksums', (t) => {
   const bytes = Uint8Array.from({ length: 5000 }, (_, at) => (at * 31) % 251);
   const before = crc32c(bytes, 7);
   for (const [at, bits] of [

@@ -5,7 +5,7 @@ import { parseStrictJson } from '#src/base/strict-json.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-test('every int64 goes through JSON unchanged, wherever it stands', (t) => {
+test('every int64 survives a JSON round trip exactly, at any position in the document', (t) => {
   const integers = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map((value) => exactInteger(String(value)));
   const values = fc.letrec((tie) => ({
     any: fc.oneof(
@@ -27,7 +27,7 @@ test('every int64 goes through JSON unchanged, wherever it stands', (t) => {
   );
 });
 
-test('what is past int64 is the nearest double, as in Go; text stays text', (t) => {
+test('an integer beyond int64 becomes the nearest double, as in Go, and a numeric string stays a string', (t) => {
   t.is(exactInteger('9223372036854775807'), 9223372036854775807n as never);
   t.is(exactInteger('9223372036854775808'), 2 ** 63);
   t.is(exactInteger('-0'), 0);

@@ -3,7 +3,7 @@ import { type AddressInfo, connect, createServer, type LookupFunction } from 'no
 import test from 'ava';
 import { messageOf } from '#src/base/fault.ts';
 
-test('a host whose addresses all refuse a connection is reported with the error of each', async (t) => {
+test('messageOf reports the error of each address when all addresses of a host refuse the connection', async (t) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;

@@ -11,7 +11,7 @@ for (const [image, registry, path, version] of [
   ['[::1]:5000/app@sha256:abc', '[::1]:5000', 'app', '@sha256:abc'],
   ['', 'docker.io', 'library/', ''],
 ] as const)
-  test(`the parts of image '${image}'`, (t) => {
+  test(`readImageReference splits '${image}' into registry, path and version`, (t) => {
     t.deepEqual(readImageReference(image), { registry, path, version });
     t.is(repositoryOf(image), `${registry}/${path}`);
     t.is(fullImageName(image), `${registry}/${path}${version || ':latest'}`);

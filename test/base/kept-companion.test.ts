@@ -9,7 +9,7 @@ import type { Problems } from '#src/base/ports/problems.ts';
 
 const DOWN = { part: 'relay', effect: 'Nothing is relayed.' };
 
-test('a process that ends is started again, later and later, and is told all anew', async (t) => {
+test('a supervised child process that exits is restarted with a growing backoff, and is sent its messages again', async (t) => {
   const { clock, move } = byHand();
   const starts: { atMs: number; told: object[]; die: () => void; isEnded: boolean }[] = [];
   const companions: Companions = {
@@ -72,7 +72,7 @@ test('a process that ends is started again, later and later, and is told all ane
   t.is(kept.state, 'stopped');
 });
 
-/** A companion that dies `lifeMs` after each start. */
+/** Supervises a fake child process that exits `life.ms` after each start. */
 function dying(life: { ms: number }) {
   const { clock, move } = byHand();
   const log = memoryLog(clock);
@@ -110,7 +110,7 @@ function dying(life: { ms: number }) {
 }
 
 for (const lifeMs of [0, 20_000])
-  test(`a process that dies ${lifeMs} ms after each start is a problem until one keeps running`, async (t) => {
+  test(`a child process that exits ${lifeMs} ms after each start is reported as a Problem until one keeps running`, async (t) => {
     const life = { ms: lifeMs };
     const { pass } = dying(life);
     t.deepEqual(await pass(45_000), ['relay: out of memory']);
@@ -119,7 +119,7 @@ for (const lifeMs of [0, 20_000])
     t.deepEqual(await pass(70_000), []);
   });
 
-test('the problems of a process are those of its node, and end with the process', async (t) => {
+test("a child process's Problems are reported as the node's Problems, and are cleared when the process exits", async (t) => {
   const { pass, inside } = dying({ ms: 100_000 });
   const full = { part: 'queue', effect: 'Lines are dropped.', afterMs: 0 };
   inside[0]!.failed(full, 'disk full', 'a');

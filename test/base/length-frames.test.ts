@@ -2,7 +2,7 @@ import test from 'ava';
 import { isFault } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
 
-test('messages come out whole, however the stream was cut', (t) => {
+test('LengthFrameReader returns complete messages however the stream is split into chunks', (t) => {
   const messages = ['', 'a', 'two words', 'x'.repeat(300)];
   const bytes = Uint8Array.from(
     messages.flatMap((message) => [...encodeLengthFrame(new TextEncoder().encode(message))]),
@@ -17,7 +17,7 @@ test('messages come out whole, however the stream was cut', (t) => {
   }
 });
 
-test('a message beyond the bound is a fault before it is waited for', (t) => {
+test('LengthFrameReader throws FRAME_TOO_LARGE as soon as it reads an oversized length', (t) => {
   const error = t.throws(() => new LengthFrameReader(10).push(new Uint8Array([0, 0, 0, 11])));
   t.true(isFault(error, 'FRAME_TOO_LARGE'));
 });

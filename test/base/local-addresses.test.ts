@@ -1,4 +1,7 @@
-/** The rule for addresses that users name, as a pure function. */
+/**
+ * Tests `localRangeOf`, the pure function that classifies user-supplied addresses as loopback, link-local, multicast or
+ * metadata addresses.
+ */
 import test from 'ava';
 import { localRangeOf } from '#src/base/local-addresses.ts';
 

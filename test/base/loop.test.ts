@@ -5,7 +5,7 @@ import { byHand } from '../support/hand-clock.ts';
 import { drained } from '../support/virtual.ts';
 import { memoryLog } from '../support/memory-log.ts';
 
-/** A loop whose rounds are noted with their times. */
+/** Creates a loop that records the start time of each round. */
 function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' | 'retryMsMax' | 'clock'>> = {}) {
   const { clock, move } = byHand();
   const rounds: number[] = [];
@@ -34,7 +34,7 @@ function lab(options: Partial<Pick<LoopOptions, 'look' | 'pauseMs' | 'retryMs' |
   return { clock, loop, rounds, told, run, problems: log.problems };
 }
 
-test('a round comes after each pause, until the loop is stopped', async (t) => {
+test('a loop runs a round after each pause until it is stopped', async (t) => {
   const { loop, rounds, run } = lab();
   loop.start();
   await run(350);
@@ -47,7 +47,7 @@ test('a round comes after each pause, until the loop is stopped', async (t) => {
   t.deepEqual(rounds.slice(3), [850, 950]);
 });
 
-test('a round names the pause after it, and the last one stops the loop', async (t) => {
+test('a loop round can return the next pause, and can stop the loop', async (t) => {
   const pauses = [30, 5, undefined];
   const { loop, rounds, run } = lab({
     look: () => (pauses.length === 0 ? loop.stop() : pauses.shift()),
@@ -57,7 +57,7 @@ test('a round names the pause after it, and the last one stops the loop', async 
   t.deepEqual(rounds, [10, 40, 45, 145]);
 });
 
-test('after failures the pauses double up to the longest, and begin anew after a success', async (t) => {
+test('a loop doubles its pause after each failure up to the maximum, and resets it after a success', async (t) => {
   let failing = 5;
   const { loop, rounds, told, run } = lab({
     retryMs: 10,
@@ -73,7 +73,7 @@ test('after failures the pauses double up to the longest, and begin anew after a
   t.is(told.length, 6);
 });
 
-test('a round that is under way at a stop neither goes on nor tells its failure after the next start', async (t) => {
+test('a round still running when its loop is stopped neither reschedules nor reports its failure after a restart', async (t) => {
   const ends: PromiseWithResolvers<void>[] = [];
   const { loop, rounds, told, run } = lab({
     look() {
@@ -95,7 +95,7 @@ test('a round that is under way at a stop neither goes on nor tells its failure 
   t.deepEqual(told, []);
 });
 
-test('a round can be brought forward, and endless changes do not put it off', async (t) => {
+test('loop.soon() brings the next round forward, and repeated calls do not postpone it', async (t) => {
   let busyMs = 0;
   const { clock, loop, rounds, run } = lab({ look: () => (busyMs === 0 ? undefined : pause(clock, busyMs)) });
   loop.soon();
@@ -117,7 +117,7 @@ test('a round can be brought forward, and endless changes do not put it off', as
   t.deepEqual(rounds.slice(1), [40, 95], 'what is asked for during a round comes after it');
 });
 
-test('loops that began at different times soon have their rounds together, and keep their pace', async (t) => {
+test('loops started at different times align their rounds on a shared pause and keep their interval', async (t) => {
   const { clock, move } = byHand();
   const shared = { ...clock, shared: (pauseMs: number) => sharedPause(pauseMs, clock.monotonicMs()) };
   const rounds = { second: [] as number[], five: [] as number[], short: [] as number[] };
@@ -145,7 +145,7 @@ test('loops that began at different times soon have their rounds together, and k
   t.deepEqual(rounds.short.slice(0, 2), [330, 530], 'what is short waits for something, and is not moved');
 });
 
-test('a streak of failures is a problem with its first time and last error, until a round succeeds', async (t) => {
+test("a loop reports repeated failures as a Problem with the first failure's time and the last error, until a round succeeds", async (t) => {
   let isBroken = true;
   const { clock, loop, rounds, run, problems } = lab({
     pauseMs: 1000,
@@ -164,7 +164,7 @@ test('a streak of failures is a problem with its first time and last error, unti
   t.deepEqual(problems.list(), []);
 });
 
-test('a loop that is stopped has no problem', async (t) => {
+test('stopping a loop clears its Problem', async (t) => {
   const { loop, run, problems } = lab({ pauseMs: 5000, look: () => Promise.reject(new Error('broken')) });
   loop.start(0);
   await run(5000);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { createMetrics } from '#src/base/metrics.ts';
 
-test('figures say what the text says; each series keeps its place, and only new ones are named', (t) => {
+test('metrics.figures() matches the text format, keeps each series at its index, and returns names only for new series', (t) => {
   const metrics = createMetrics();
   const requests = metrics.counter('requests_total', 'All requests', ['code']);
   const seconds = metrics.histogram('seconds', 'How long', ['verb'], [0.1, 1]);
@@ -25,7 +25,7 @@ test('figures say what the text says; each series keeps its place, and only new 
   t.deepEqual([...next.values], [4, 1, 2, 3, 5.55, 3, 1]);
 });
 
-test('what another process has counted is added once; its gauges may fall', (t) => {
+test('metrics counted in another process are merged exactly once, and its gauges can decrease', (t) => {
   const here = createMetrics();
   const there = createMetrics();
   const shapes = [here, there].map((metrics) => ({
@@ -59,7 +59,7 @@ test('what another process has counted is added once; its gauges may fall', (t) 
   ]);
 });
 
-test('removed series free their place, and a reader of figures gets all names again', (t) => {
+test('removed metric series no longer count against seriesMax, and figures() then returns all names again', (t) => {
   const metrics = createMetrics({ seriesMax: 2 });
   const probes = metrics.counter('probes_total', 'Probes', ['pod']);
   for (const pod of ['gone', 'stays']) probes.add({ pod });

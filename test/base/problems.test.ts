@@ -11,14 +11,14 @@ function lab() {
 
 const kindOf = (more: Partial<ProblemKind> = {}): ProblemKind => ({ part: 'dns', effect: 'No names.', ...more });
 
-test('one failure is no problem, however long ago it was', (t) => {
+test('a single failure is not reported as a Problem, however much time passes', (t) => {
   const { problems, move, causes } = lab();
   problems.failed(kindOf(), 'refused');
   move(3_600_000);
   t.deepEqual(causes(), []);
 });
 
-test('a log line that names a problem reports it, and the problem expires when the lines stop', (t) => {
+test('log lines tagged with a Problem kind raise that Problem, which expires when the lines stop', (t) => {
   const { log, move, causes } = lab();
   const kind = { ...kindOf(), expiresMs: 30_000 };
   const fail = (): void => log.scope('dns').warn('no answer', { server: 'a', error: 'timeout', inMs: 5 }, kind);
@@ -32,7 +32,7 @@ test('a log line that names a problem reports it, and the problem expires when t
   t.deepEqual(causes(), [], 'a later failure begins a new streak');
 });
 
-test('work that needs a leader is not blamed while there is none', (t) => {
+test('failures of work that needs a leader are not reported as Problems while there is no leader', (t) => {
   const { problems, causes } = lab();
   problems.setLeaderless(true);
   problems.failed(kindOf({ afterMs: 0, needsLeader: true }), 'no leader');
@@ -40,7 +40,7 @@ test('work that needs a leader is not blamed while there is none', (t) => {
   t.deepEqual(causes(), ['disk full']);
 });
 
-test('problems that block come first', (t) => {
+test('Problems that block new Pods or traffic are listed first', (t) => {
   const { problems, move, causes } = lab();
   for (const blocks of [undefined, 'traffic', 'new-pods'] as const) {
     problems.failed(kindOf({ afterMs: 0, ...(blocks && { blocks }) }), blocks ?? 'nothing');
@@ -49,7 +49,7 @@ test('problems that block come first', (t) => {
   t.deepEqual(causes(), ['new-pods', 'traffic', 'nothing']);
 });
 
-test('a cause is one short line without the credentials of URLs, and many keys are counted', (t) => {
+test("a Problem's cause is one short line without URL credentials, and further failing keys are only counted", (t) => {
   const { problems, causes } = lab();
   const first = kindOf({ afterMs: 0 });
   const second = kindOf({ afterMs: 0 });

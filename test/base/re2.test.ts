@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { compileRegexp, tryRegexp } from '#src/base/re2.ts';
 
-/** Pattern, text, what is found (undefined: nothing). */
+/** Each row has a pattern, a text and the expected match, or undefined for no match. */
 const cases: [string, string, string | undefined][] = [
   ['abc', 'xabcx', 'abc'],
   ['^abc$', 'xabcx', undefined],
@@ -39,7 +39,7 @@ const cases: [string, string, string | undefined][] = [
   ['(a*)*b', 'aab', 'aab'],
 ];
 for (const [pattern, text, want] of cases) {
-  test(`${JSON.stringify(pattern)} in ${JSON.stringify(text)}`, (t) => {
+  test(`the RE2 pattern ${JSON.stringify(pattern)} finds the expected match in ${JSON.stringify(text)}`, (t) => {
     const match = compileRegexp(pattern).find(text);
     t.is(match === undefined ? undefined : text.slice(match.start, match.end), want);
     t.is(compileRegexp(pattern).test(text), want !== undefined);
@@ -62,17 +62,17 @@ for (const pattern of [
   '\\pQ',
   '(?P<a',
 ]) {
-  test(`${pattern} is refused`, (t) => t.is(tryRegexp(pattern), undefined));
+  test(`the RE2 compiler rejects the pattern ${pattern}`, (t) => t.is(tryRegexp(pattern), undefined));
 }
 
-test('what makes others backtrack for ever takes linear time', (t) => {
+test('RE2 runs patterns with catastrophic backtracking in linear time, and rejects oversized ones', (t) => {
   t.false(compileRegexp('^(a+)+$').test(`${'a'.repeat(20_000)}!`));
   t.false(compileRegexp('(x+x+)+y').test('x'.repeat(10_000)));
   t.throws(() => compileRegexp('a{1000}'.repeat(4)).test('a'.repeat(100_000)), { message: /too long/ });
   t.is(tryRegexp('(a{1000}){1000}'), undefined);
 });
 
-test('agrees with the engine of JavaScript where both know the pattern', (t) => {
+test("RE2 agrees with JavaScript's RegExp on patterns that both support", (t) => {
   const atom = fc.constantFrom('a', 'b', '.', '[ab]', '[^a]', '(?:ab|a)', '(?:b|ba)', '\\w');
   const piece = fc.tuple(atom, fc.constantFrom('', '*', '+', '?', '*?', '{1,2}')).map((parts) => parts.join(''));
   const pattern = fc.array(piece, { minLength: 1, maxLength: 4 }).map((parts) => parts.join(''));

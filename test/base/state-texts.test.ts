@@ -1,4 +1,4 @@
-/** The descriptions that readers get for the states of the state machines. */
+/** Tests the user-facing descriptions of the state machines' states. */
 import test from 'ava';
 import { decisionText, describedState, linkStateText, transitionText } from '#src/base/state-texts.ts';
 import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
@@ -20,7 +20,7 @@ test('every state of every controller, of a Pod and of a container has a descrip
   );
 });
 
-test('a transition is described in the words of its kind, and that of a container names the container', (t) => {
+test("transitionText uses the descriptions of the object's kind, and names the container for a container's transition", (t) => {
   const text = (kind: string, from: string, to: string, event = 'OBSERVED') =>
     transitionText(kind, { from, to, event });
   t.is(text('Deployment', 'annotating', 'waiting'), 'recording the revision → waiting for Pods');
@@ -34,14 +34,14 @@ test('a transition is described in the words of its kind, and that of a containe
   t.is(text('Job', 'running', 'ofLaterRelease'), 'running → of later release');
 });
 
-test('of the state in an explanation, only the name of a machine state is replaced', (t) => {
+test('linkStateText replaces only the machine state name in an explanation with its description', (t) => {
   const state = 'settled; 1 Pod was evicted';
   t.is(linkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
   t.is(linkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');
   t.is(linkStateText({ kind: 'Job', state: 'waiting' }), 'waiting');
 });
 
-test('a transition and a decision are shown by the names of the machine', (t) => {
+test("transitionText uses a transition's lifecycle state, and decisionText shows the guard and action names", (t) => {
   const transition = { event: 'OBSERVED', from: 'writing', to: 'settled', lifecycleTo: 'serving' };
   t.is(transitionText('Service', transition), 'updating endpoints → serving');
   t.is(decisionText({ guards: ['hasTooFewPods'], actions: ['createPods'] }), 'hasTooFewPods → createPods');

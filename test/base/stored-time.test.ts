@@ -1,11 +1,11 @@
-/** The rules for stored times, against a clock that jumps at random. */
+/** Tests the rules for stored timestamps against a clock that jumps at random. */
 import test from 'ava';
 import { CLOCK_SKEW_MS, CLOCK_TRUSTED_MS, expiredBeforeMs, untilDueMs, watchClock } from '#src/base/stored-time.ts';
 import fc from '#test/support/fast-check.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 const MINUTE_MS = 60_000;
-/** Time passes, and then the clock may jump by up to a year either way. */
+/** Random steps in which time passes and the wall clock may then jump by up to a year in either direction. */
 const steps = fc.array(
   fc.record({
     minutes: fc.integer({ min: 0, max: 120 }),
@@ -15,7 +15,7 @@ const steps = fc.array(
 );
 const intervals = fc.integer({ min: 0, max: CLOCK_TRUSTED_MS / MINUTE_MS }).map((minutes) => minutes * MINUTE_MS);
 
-test('nothing expires before it is really that old, however the clock jumps', (t) => {
+test('expiredBeforeMs never expires a stored time before it is really that old, however the clock jumps', (t) => {
   let expiredCount = 0;
   fc.assert(
     fc.property(steps, intervals, (all, keptMs) => {
@@ -37,7 +37,7 @@ test('nothing expires before it is really that old, however the clock jumps', (t
   t.true(expiredCount > 100);
 });
 
-test('a long age is believed only after the clock has been steady for six hours, also after a start', (t) => {
+test('expiredBeforeMs trusts a long age only after the clock has been steady for six hours, also after startup', (t) => {
   const { clock, move, jump } = byHand();
   const read = watchClock(clock);
   const keptMs = 30 * 86_400_000;
@@ -49,7 +49,7 @@ test('a long age is believed only after the clock has been steady for six hours,
   t.is(expiredBeforeMs(keptMs, read()), -Infinity);
 });
 
-test('no stored time makes work wait longer than its interval and the skew of clocks', (t) => {
+test('untilDueMs never waits longer than the interval plus the allowed clock skew, for any stored time', (t) => {
   t.notThrows(() =>
     fc.assert(
       fc.property(fc.integer(), fc.integer(), intervals, (atMs, nowMs, intervalMs) => {

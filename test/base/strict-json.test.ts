@@ -1,4 +1,4 @@
-/** JSON as the API takes it: strict, exact, bounded, and telling of duplicates. */
+/** Tests the API's JSON parser, which is strict, exact and bounded, and reports duplicate keys. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -7,10 +7,10 @@ import { JSON_DEPTH_MAX, parseStrictJson } from '#src/base/strict-json.ts';
 const bytes = (text: string) => new TextEncoder().encode(text);
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-test('a document means what JSON.parse says it means', (t) => {
+test('parseStrictJson returns the same value as JSON.parse', (t) => {
   fc.assert(
     fc.property(fc.json(), (text) => {
-      fc.pre(!/[1-9]\d{15}/.test(text)); // past 2^53 the two differ on purpose
+      fc.pre(!/[1-9]\d{15}/.test(text)); // The two parsers differ on purpose for integers above 2^53.
       const expected = JSON.parse(text) as unknown;
       const { value, duplicates } = parseStrictJson(text);
       t.deepEqual(plain(value), plain(expected));
@@ -20,7 +20,7 @@ test('a document means what JSON.parse says it means', (t) => {
   );
 });
 
-test('random text is parsed or refused by a Fault, and refused whenever JSON.parse refuses', (t) => {
+test('parseStrictJson parses random text or throws a Fault, and rejects everything that JSON.parse rejects', (t) => {
   fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(...'{}[]":,0123e.-+ntrfalsu\\ \n\t\u0001é'.split('')) }), (text) => {
       let parsed = true;
@@ -44,7 +44,7 @@ const duplicates: [string, string[], unknown][] = [
   ['{"\\u0061":1,"a":2}', ['a'], { a: 2 }],
 ];
 for (const [text, paths, value] of duplicates) {
-  test(`repeated keys are named by path and the last one wins: ${text}`, (t) => {
+  test(`parseStrictJson reports duplicate keys by path and keeps the last value: ${text}`, (t) => {
     const parsed = parseStrictJson(bytes(text));
     t.deepEqual(parsed.duplicates, paths);
     t.deepEqual(plain(parsed.value), value);
@@ -84,24 +84,24 @@ for (const [text, message] of [
   ['"a\nb"', String.raw`invalid character '\n' in string literal`],
   [String.raw`"\x"`, "invalid character 'x' in string escape code"],
 ] as const)
-  test(`a syntax fault has the words of Go: ${JSON.stringify(text)}`, (t) => {
+  test(`parseStrictJson reports a syntax error with Go's message: ${JSON.stringify(text)}`, (t) => {
     t.throws(() => parseStrictJson(text), { message });
   });
 
-test('a number that cannot be kept is named by its place', (t) => {
+test('parseStrictJson reports an out-of-range number with its path', (t) => {
   t.throws(() => parseStrictJson('{"a":{"b":1e400}}'), {
     message: /^a\.b: the number 1e400/,
   });
 });
 
-test('objects have no prototype, so __proto__ is only a key', (t) => {
+test('parsed JSON objects have no prototype, so __proto__ is an ordinary key', (t) => {
   const { value } = parseStrictJson('{"__proto__":{"admin":true},"constructor":1}');
   t.is(Object.getPrototypeOf(value), null);
   t.deepEqual(Object.keys(value as object), ['__proto__', 'constructor']);
   t.is(({} as Record<string, unknown>)['admin'], undefined);
 });
 
-test('the largest exact integer and the deepest nesting pass', (t) => {
+test('parseStrictJson accepts the largest safe integer and the maximum nesting depth', (t) => {
   t.is(parseStrictJson('9007199254740991').value, Number.MAX_SAFE_INTEGER);
   t.notThrows(() => parseStrictJson('['.repeat(JSON_DEPTH_MAX) + ']'.repeat(JSON_DEPTH_MAX)));
 });

@@ -18,7 +18,7 @@ function byTurns(): { turns: Turns; turn: () => void } {
   return { turns: new Turns(clock, PER_TURN), turn: () => soon.splice(0).forEach((fire) => fire()) };
 }
 
-test('so many go on in one turn, first come, first served', (t) => {
+test('Turns runs a limited number of callbacks per event-loop turn, in arrival order', (t) => {
   const { turns, turn } = byTurns();
   const gone: number[] = [];
   const perTurn: number[] = [];
@@ -38,7 +38,7 @@ test('so many go on in one turn, first come, first served', (t) => {
   for (let at = 1; at < perTurn.length; at += 1) t.true(perTurn[at]! - perTurn[at - 1]! <= PER_TURN);
 });
 
-test('who had a turn is free to go although others always wait', async (t) => {
+test('Turns does not retain finished callbacks while its queue is never empty', async (t) => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const { turns, turn } = byTurns();
@@ -57,7 +57,7 @@ test('who had a turn is free to go although others always wait', async (t) => {
     ask(PER_TURN);
   }
   t.true(gone < seen.length, 'somebody waits');
-  // What a WeakRef was made for lives as long as the turn.
+  // The target of a new WeakRef stays alive until the end of the current event-loop turn.
   await new Promise<void>((resolve) => void setImmediate(resolve));
   collect();
   const held = seen.filter((one) => one.deref() !== undefined).length;

@@ -1,4 +1,4 @@
-/** The driver for certificate authorities, with a real one. */
+/** Tests the ACME driver against a real certificate authority (Pebble). */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -15,7 +15,10 @@ import { pebblePath, startPebble } from '#test/support/pebble.ts';
 
 const withPebble = needs('pebble', pebblePath !== undefined);
 
-/** A web server that answers what it is told, and an authority that asks there: all tests share them. */
+/**
+ * The fixture that all tests share: a web server with configurable responses, and a certificate authority that
+ * validates challenges against it.
+ */
 let shared: ReturnType<typeof start> | undefined;
 async function start() {
   const answers = new Map<string, string>();
@@ -47,24 +50,27 @@ const until = (account: AcmeAccount, url: string, wanted: AcmeProgress['status']
     return progress.status === wanted && progress;
   });
 
-withPebble('a name that answers gets a certificate, also when another process goes on', async (t) => {
-  const { answers, settings, account } = await lab();
-  const names = ['shop.example', 'www.shop.example'];
-  const { url, challenges } = await account.order(names);
-  t.deepEqual(challenges.map(({ host }) => host).toSorted(), names);
-  for (const { host, token, text } of challenges) answers.set(`${host}/.well-known/acme-challenge/${token}`, text);
-  await account.validate(url);
-  const other = await createAcme(createHttp()).open({ ...settings, email: undefined });
-  await other.validate(url);
-  await until(other, url, 'ready');
-  const { privateKeyPem } = await createCrypto().generateKeyPair();
-  await other.finalize(url, { names, keyPem: privateKeyPem });
-  await until(other, url, 'valid');
-  const { dnsNames } = createCrypto().describeCertificate(await other.download(url));
-  t.deepEqual(dnsNames.toSorted(), names);
-});
+withPebble(
+  'ACME: a host that answers its challenge gets a certificate, even when another process finishes the order',
+  async (t) => {
+    const { answers, settings, account } = await lab();
+    const names = ['shop.example', 'www.shop.example'];
+    const { url, challenges } = await account.order(names);
+    t.deepEqual(challenges.map(({ host }) => host).toSorted(), names);
+    for (const { host, token, text } of challenges) answers.set(`${host}/.well-known/acme-challenge/${token}`, text);
+    await account.validate(url);
+    const other = await createAcme(createHttp()).open({ ...settings, email: undefined });
+    await other.validate(url);
+    await until(other, url, 'ready');
+    const { privateKeyPem } = await createCrypto().generateKeyPair();
+    await other.finalize(url, { names, keyPem: privateKeyPem });
+    await until(other, url, 'valid');
+    const { dnsNames } = createCrypto().describeCertificate(await other.download(url));
+    t.deepEqual(dnsNames.toSorted(), names);
+  },
+);
 
-withPebble('what the authority says against a name is told', async (t) => {
+withPebble("ACME: the authority's reason for rejecting a host name is reported", async (t) => {
   const { account } = await lab();
   const { url } = await account.order(['shop.lost']);
   await account.validate(url);
@@ -75,41 +81,48 @@ withPebble('what the authority says against a name is told', async (t) => {
   t.true(isFault(refused, 'ACME_REFUSED'), refused.message);
 });
 
-withPebble('an authority that breaks off, is busy, or is not trusted, may be asked later', async (t) => {
-  const { settings } = await lab();
-  const broken = createServer((request, response) => {
-    if (request.url === '/busy') response.writeHead(503, { 'retry-after': '90' }).end('{"detail":"come back at noon"}');
-    else request.destroy();
-  }).listen(0, '127.0.0.1');
-  await once(broken, 'listening');
-  t.teardown(() => void broken.close());
-  const url = `http://127.0.0.1:${(broken.address() as AddressInfo).port}`;
-  const cases: [Partial<AcmeSettings>, RegExp][] = [
-    [{ directory: `${url}/gone` }, /hang up/],
-    [{ directory: `${url}/busy` }, /answers 503: come back at noon/],
-    [{ authorityPem: undefined }, /not trusted/],
-  ];
-  for (const [other, message] of cases) {
-    const error = await t.throwsAsync(createAcme(createHttp()).open({ ...settings, ...other }), { message });
-    t.true(isFault(error, 'ACME_UNREACHABLE'), error.message);
-    t.is(askedToWaitMs(error), /noon/.test(error.message) ? 90_000 : 0);
-  }
-});
+withPebble(
+  'ACME: an authority that drops the connection, is busy or is untrusted gives ACME_UNREACHABLE, with any Retry-After',
+  async (t) => {
+    const { settings } = await lab();
+    const broken = createServer((request, response) => {
+      if (request.url === '/busy')
+        response.writeHead(503, { 'retry-after': '90' }).end('{"detail":"come back at noon"}');
+      else request.destroy();
+    }).listen(0, '127.0.0.1');
+    await once(broken, 'listening');
+    t.teardown(() => void broken.close());
+    const url = `http://127.0.0.1:${(broken.address() as AddressInfo).port}`;
+    const cases: [Partial<AcmeSettings>, RegExp][] = [
+      [{ directory: `${url}/gone` }, /hang up/],
+      [{ directory: `${url}/busy` }, /answers 503: come back at noon/],
+      [{ authorityPem: undefined }, /not trusted/],
+    ];
+    for (const [other, message] of cases) {
+      const error = await t.throwsAsync(createAcme(createHttp()).open({ ...settings, ...other }), { message });
+      t.true(isFault(error, 'ACME_UNREACHABLE'), error.message);
+      t.is(askedToWaitMs(error), /noon/.test(error.message) ? 90_000 : 0);
+    }
+  },
+);
 
-withPebble('an authority that knows its customers takes an account of one of them', async (t) => {
-  const key = Buffer.from('a key of thirty-two bytes, always').toString('base64url');
-  const pebble = await startPebble(80, '127.0.0.1', { customer: key });
-  t.teardown(() => pebble.stop());
-  const { privateKeyPem } = await createCrypto().generateKeyPair();
-  const { directory, authorityPem } = pebble;
-  const settings = { directory, authorityPem, accountKeyPem: privateKeyPem };
-  const acme = createAcme(createHttp());
-  const refused = await t.throwsAsync(acme.open(settings));
-  t.true(isFault(refused, 'ACME_REFUSED'), refused.message);
-  const account = await acme.open({ ...settings, externalAccount: { id: 'customer', key } });
-  t.is((await account.order(['shop.example'])).challenges.length, 1);
-  t.is(await account.renewal?.(EXAMPLE), undefined, 'this authority says nothing about renewals');
-});
+withPebble(
+  'ACME: an authority that requires external account binding accepts only an account with its key',
+  async (t) => {
+    const key = Buffer.from('a key of thirty-two bytes, always').toString('base64url');
+    const pebble = await startPebble(80, '127.0.0.1', { customer: key });
+    t.teardown(() => pebble.stop());
+    const { privateKeyPem } = await createCrypto().generateKeyPair();
+    const { directory, authorityPem } = pebble;
+    const settings = { directory, authorityPem, accountKeyPem: privateKeyPem };
+    const acme = createAcme(createHttp());
+    const refused = await t.throwsAsync(acme.open(settings));
+    t.true(isFault(refused, 'ACME_REFUSED'), refused.message);
+    const account = await acme.open({ ...settings, externalAccount: { id: 'customer', key } });
+    t.is((await account.order(['shop.example'])).challenges.length, 1);
+    t.is(await account.renewal?.(EXAMPLE), undefined, 'this authority says nothing about renewals');
+  },
+);
 
 /** The certificate of RFC 9773, appendix A. */
 const EXAMPLE = `-----BEGIN CERTIFICATE-----
@@ -123,7 +136,7 @@ yNQwCgYIKoZIzj0EAwIDRwAwRAIge09+S5TZAlw5tgtiVvuERV6cT4mfutXIlwTb
 -----END CERTIFICATE-----
 `;
 
-test('an authority tells when a certificate is to be renewed, and is not asked again before its time', async (t) => {
+test("ACME: the driver fetches a certificate's renewal information, and does not fetch it again too early", async (t) => {
   const asked: string[] = [];
   const server = createServer((request, response) => {
     asked.push(request.url ?? '');

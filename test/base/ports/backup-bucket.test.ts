@@ -1,4 +1,4 @@
-/** Backups in a bucket, with a server that speaks S3, and the signatures of requests (src/backups/writer.ts). */
+/** Tests backups in an S3 bucket against a local S3 server, and the signing of requests (src/backups/writer.ts). */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ test.after.always(async () => {
 
 type Fetch = Http['fetch'];
 const http = createHttp();
-/** It does not wait. */
+/** A clock whose timers fire immediately. */
 const clock = {
   ...createClock(),
   after: (_ms: number, fire: () => void) => ({ cancel: clearImmediate.bind(undefined, setImmediate(fire)) }),
@@ -72,20 +72,23 @@ const chunks = (): AsyncIterable<Uint8Array> => {
   return backupChunks(createStore(), facts, () => Promise.resolve());
 };
 
-test.serial('backups come and go by the rule, and those of other clusters stay', async (t) => {
-  const target = targetOf();
-  const keep = (clusterId: string, day: number) =>
-    keepBackup({ target, settings: { keep: 2 }, clusterId, now: steadyAt(day * DAY_MS), chunks: chunks() });
-  await keep('other000-1', 1);
-  for (const day of [2, 3, 4]) t.is((await keep(CLUSTER, day)).trouble, undefined);
-  t.deepEqual(await target.list(), [
-    'kontiki-0123abcd-19700104T000000Z.backup',
-    'kontiki-0123abcd-19700105T000000Z.backup',
-    'kontiki-other000-19700102T000000Z.backup',
-  ]);
-});
+test.serial(
+  "S3 backups are written and pruned by the retention rule, and other clusters' backups are left alone",
+  async (t) => {
+    const target = targetOf();
+    const keep = (clusterId: string, day: number) =>
+      keepBackup({ target, settings: { keep: 2 }, clusterId, now: steadyAt(day * DAY_MS), chunks: chunks() });
+    await keep('other000-1', 1);
+    for (const day of [2, 3, 4]) t.is((await keep(CLUSTER, day)).trouble, undefined);
+    t.deepEqual(await target.list(), [
+      'kontiki-0123abcd-19700104T000000Z.backup',
+      'kontiki-0123abcd-19700105T000000Z.backup',
+      'kontiki-other000-19700102T000000Z.backup',
+    ]);
+  },
+);
 
-test.serial('what comes back broken, or breaks off, leaves no name', async (t) => {
+test.serial('an S3 backup that fails verification or is interrupted leaves no object in the bucket', async (t) => {
   const target = targetOf();
   const before = await target.list();
   async function* many(): AsyncGenerator<Uint8Array> {
@@ -100,7 +103,7 @@ test.serial('what comes back broken, or breaks off, leaves no name', async (t) =
   t.deepEqual(await target.list(), before);
 });
 
-test.serial('files of volumes are written whole, found by their folder, and read in parts', async (t) => {
+test.serial('S3 volume files are written in one piece, listed by folder and read by range', async (t) => {
   const target = targetOf();
   const bytes = new Uint8Array(100_000).map((_, i) => i % 251);
   await target.put('volumes/v/1.pack', bytes);
@@ -124,10 +127,10 @@ const refusal = (status: number, code: string, message = ''): Awaited<ReturnType
   ),
 });
 
-test.serial('a bucket with Object Lock gets checksums, and one without them none', async (t) => {
+test.serial('S3 uploads include checksums for a bucket with Object Lock, and none for other buckets', async (t) => {
   const sums: boolean[] = [];
   const algorithms = new Map<string, boolean>();
-  // As AWS: a part needs a checksum, of the kind that was told when the upload began.
+  // As in AWS, each part needs a checksum with the algorithm that was declared when the upload began.
   const fetch: Fetch = async (asked) => {
     const { searchParams } = new URL(asked.url);
     const { headers = {} } = asked;
@@ -152,7 +155,7 @@ test.serial('a bucket with Object Lock gets checksums, and one without them none
   for (const name of ['locked-1', 'locked-2']) await target.remove(name);
 });
 
-test.serial('a server that is busy is asked again, also if it says so after status 200', async (t) => {
+test.serial('an S3 request is retried when the server is busy, even if the error comes with status 200', async (t) => {
   let count = 0;
   const fetch: Fetch = async (asked) => {
     count += 1;
@@ -169,7 +172,7 @@ test.serial('a server that is busy is asked again, also if it says so after stat
   await t.throwsAsync(never.list(), { message: /SlowDown: Please reduce/ });
 });
 
-test.serial('the bucket may be a part of the host', async (t) => {
+test.serial('S3 virtual-hosted addressing puts the bucket into the host name', async (t) => {
   const { port } = new URL(endpoint);
   const host = `backups.s3.amazonaws.com:${port}`;
   const paths: string[] = [];
@@ -191,7 +194,7 @@ test.serial('the bucket may be a part of the host', async (t) => {
   await target.remove('named');
 });
 
-test.serial('a refusal names the place and the reason', async (t) => {
+test.serial('an S3 error names the URL and the reason', async (t) => {
   await t.throwsAsync(targetOf({ bucket: 'missing' }).write('x', chunks()), {
     code: 'BACKUP_S3',
     message: /^POST http:.*\/missing\/a\/b\/x: NoSuchBucket: /,
@@ -199,14 +202,15 @@ test.serial('a refusal names the place and the reason', async (t) => {
   await t.throwsAsync(targetOf({ accessKeyId: 'nobody' }).list(), { message: /InvalidAccessKeyId/ });
 });
 
-// The examples of AWS: "Signature Calculations for the Authorization Header: Transferring Payload in a Single Chunk".
+// The examples from AWS's "Signature Calculations for the Authorization Header: Transferring Payload in a Single
+// Chunk".
 const EXAMPLES: [path: string, query: Record<string, string>, headers: Record<string, string>, signature: string][] = [
   ['/', { lifecycle: '' }, {}, 'fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543'],
   ['/', { 'max-keys': '2', prefix: 'J' }, {}, '34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7'],
   ['/test.txt', {}, { range: 'bytes=0-9' }, 'f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41'],
 ];
 for (const [path, query, more, signature] of EXAMPLES)
-  test(`AWS signs ${path}?${Object.keys(query).join('&')} in the same way`, (t) => {
+  test(`the S3 signature for ${path}?${Object.keys(query).join('&')} matches the AWS example`, (t) => {
     const url = new URL(path, 'http://examplebucket.s3.amazonaws.com');
     const request = { method: 'GET', url, query, headers: more, body: new Uint8Array(), atMs: Date.UTC(2013, 4, 24) };
     const accessKeyId = 'AKIAIOSFODNN7EXAMPLE';
@@ -217,11 +221,11 @@ for (const [path, query, more, signature] of EXAMPLES)
     t.true(headers['authorization']?.endsWith(`Signature=${signature}`));
   });
 
-test('names are encoded as the signature wants it', (t) => {
+test('S3 object names are percent-encoded as the signature requires', (t) => {
   t.is(encoded("a b(c)*'!~-_.é/"), 'a%20b%28c%29%2A%27%21~-_.%C3%A9%2F');
 });
 
-test('a list has all its pages, and one without an end is an error', async (t) => {
+test('an S3 listing follows all pages, and fails if they never end or the continuation token is missing', async (t) => {
   const listing =
     (pages: number, isNamed = true): Fetch =>
     ({ url }) => {

@@ -43,7 +43,7 @@ cryptoContract(test, 'simulated crypto', () => {
   return { crypto: createSimCrypto({ clock, prng: createPrng(7) }), nowMs: clock.wallMs() };
 });
 
-test('real crypto: a certificate is for each of its addresses, however they are written, and for no other', async (t) => {
+test('real crypto: a certificate is valid for each of its IP addresses in any notation, and for no other', async (t) => {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'a', validityDays: 1 });
   const { publicKeyPem } = await crypto.generateKeyPair();
@@ -77,12 +77,12 @@ datagramsContract(test, 'simulated datagrams', () => {
   return { datagrams, within: (work) => settle(world, work) };
 });
 
-test('real datagrams: of many questions at once each has its own answer, short or long', async (t) => {
+test('real datagrams: each of many concurrent queries gets its own response, short or long', async (t) => {
   const host = '127.0.0.1';
   const server = await createDatagrams().serve({
     host,
     port: 0,
-    // Some later, so that they belong to no burst.
+    // Some responses are delayed, so that they are sent outside a burst.
     handle(message, { address }, answer) {
       const [number = 0] = message;
       const reply = Buffer.concat([message, Buffer.from(address), Buffer.alloc(number % 10 === 0 ? 3000 : 0)]);
@@ -107,7 +107,7 @@ test('real datagrams: of many questions at once each has its own answer, short o
   await server.close();
 });
 
-test('real datagrams: questions that take long leave the event loop to others, however many wait', async (t) => {
+test('real datagrams: slow queries do not block the event loop, however many are queued', async (t) => {
   const host = '127.0.0.1';
   const count = 500;
   const all = Promise.withResolvers<void>();
@@ -139,7 +139,7 @@ test('real datagrams: questions that take long leave the event loop to others, h
   await server.close();
 });
 
-test('real datagrams: who asks without end and does not read is left', async (t) => {
+test('real datagrams: a TCP client that keeps sending queries without reading the responses is disconnected', async (t) => {
   const answer = new Uint8Array(60_000);
   const host = '127.0.0.1';
   const server = await createDatagrams().serve({ host, port: 0, handle: (_, __, send) => send(answer) });
@@ -151,7 +151,7 @@ test('real datagrams: who asks without end and does not read is left', async (t)
   await server.close();
 });
 
-test('the process tells its open files, their limit, and how late its event loop was', async (t) => {
+test('processFacts reports the open files, their limit and the event loop lag', async (t) => {
   const clock = createClock();
   await new Promise<void>((resolve) => {
     clock.after(1, resolve);

@@ -43,10 +43,10 @@ const web: ServicePort = {
   ],
 };
 
-/** Of the port range of this file's cluster alone. */
+/** A NodePort from the port range that only this file's cluster uses. */
 const NODE_PORT = 21_877;
 
-/** With processes in a namespace of their own: whatever ends it ends them all. */
+/** Flags for unshare that add a PID namespace, so that all of the lab's processes end with it. */
 const ALONE = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 function canMakeNamespaces(): boolean {
@@ -55,7 +55,7 @@ function canMakeNamespaces(): boolean {
     execFileSync('unshare', [...ALONE, 'true']);
     return true;
   } catch {
-    return false; // Not allowed in this container.
+    return false; // This container does not allow creating namespaces.
   }
 }
 
@@ -70,7 +70,8 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
     t.deepEqual(JSON.parse(stdout), {
       mode: 'routed',
       reason: '',
-      // The rules of NetworkPolicies are those of IPv4.
+      // The Pod's own default route is kept. The links have no IPv6 addresses, because the NetworkPolicy rules cover
+      // only IPv4.
       ownRoute: 'default dev lo scope link',
       linksWithIpv6: [],
       hostToPod: 'a ::ffff:10.210.0.1',
@@ -84,9 +85,10 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
       afterRemoval: ['b'],
       afterFlush: 'b ::ffff:10.210.0.2',
       stray: 'quiet',
-      // Where names are answered a restart is waited for.
+      // A query to the DNS address gets no rejection while no server listens, so clients wait out a restart.
       withoutNames: 'silence',
-      // One of two, the same with five more, another when it is gone, and that one still when it is back.
+      // With session affinity a client gets one of two endpoints, keeps it when five more are added, moves when it is
+      // removed, and does not move back when it returns.
       affinity: ['one', 'same', 'other', 'same'],
       chains: ['h2t600', 'nh2t600'],
       udpReplaced: ['a', 'a', findProgram('conntrack') === undefined ? 'a' : 'b'],
@@ -102,7 +104,7 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
         openToHost: 'b ::ffff:10.210.0.1',
         muteToPod: 'TIMEOUT',
         muteToHost: 'TIMEOUT',
-        // Only those of the cluster.
+        // A Pod without allowed egress can reach only the cluster's own DNS address.
         muteToNames: 'ECONNREFUSED',
         muteToOtherNames: 'TIMEOUT',
         muteWithoutItsNode: 'b ::ffff:10.210.0.2',
@@ -121,7 +123,7 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
         closedToOutside: 'TIMEOUT',
         closedToOutsideByUdp: 'silence',
         openToFriend: 'b ::ffff:10.210.0.2',
-        // As with a probe of the kubelet.
+        // The node itself can still reach the isolated Pod, as the kubelet's probes must.
         closedToMachine: 'b ::ffff:198.51.100.1',
         closedWithoutRules: 'ECONNRESET',
         openToFriendAgain: 'b ::ffff:10.210.0.2',
@@ -137,7 +139,8 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
         sharedMachine: 'b b',
       },
       policies: {
-        // Who asks for a port that no Service has there is refused, whatever the machine itself listens on.
+        // A connection to a load balancer port that no Service uses is refused, even if the machine itself listens on
+        // it.
         balancer: [
           'told',
           'a ::ffff:198.51.100.7',
@@ -175,26 +178,26 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
         switchedOff: '',
       },
       detached: '',
-      // A firewall that drops what is forwarded was there before.
+      // Only the firewall that drops forwarded packets remains, and it existed before the test.
       left: 'table ip filter { chain FORWARD { type filter hook forward priority filter; policy drop; } }',
     });
   },
 );
 
-test('the ruleset has one chain per endpoint count, not per service', (t) => {
+test('the nftables ruleset has one chain per endpoint count, not one per Service', (t) => {
   const many = Array.from({ length: 50 }, (_, i) => ({ ...web, id: `default/s${i}`, clusterIps: [`10.2.1.${i}`] }));
   const text = rulesetText(network, many);
   t.is(text.match(/chain r2 /g)?.length, 1);
   t.is(text.match(/: goto r2/g)?.length, 50);
 });
 
-test('a service without endpoints is refused, not left to time out', (t) => {
+test('the nftables ruleset rejects connections to a Service without endpoints instead of letting them time out', (t) => {
   const text = rulesetText(network, [{ ...web, endpoints: [] }]);
   t.regex(text, /add element \S+ \S+ noep \{ 10\.2\.0\.9\. 6\. 80 \}/);
   t.notRegex(text, /goto r0/);
 });
 
-test('UDP flows are stale when their Service does not lead where they go; others are left alone', (t) => {
+test('staleFlows selects only the UDP flows whose destination is no longer an endpoint of their Service', (t) => {
   const flow = (to: string, port: number, from: string): string =>
     `udp      17 29 src=10.1.0.7 dst=${to} sport=4000 dport=${port} [UNREPLIED] src=${from} dst=10.1.0.7 sport=8080 dport=4000 mark=0 use=1`;
   const listing = [
@@ -220,7 +223,7 @@ test('UDP flows are stale when their Service does not lead where they go; others
   t.deepEqual(staleFlows(alive, [service, second], ['192.168.0.1', 'fe80::1']), []);
 });
 
-test('a stale flow is found among a hundred thousand others, and who cannot list them is told why', async (t) => {
+test('the flow cleaner finds a stale flow among 100,000 others, and reports why conntrack cannot list them', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-flows-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const program = join(directory, 'conntrack');
@@ -256,7 +259,7 @@ const firewalls: [string, string, string | undefined][] = [
   ['that of IPv6, which Pods do not have', chain('ip6 filter', 'FORWARD', 'forward', 'drop'), undefined],
 ];
 for (const [name, listing, command] of firewalls) {
-  test(`a firewall that keeps Pods from what they need is told with the command: ${name}`, async (t) => {
+  test(`firewallLimits reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {
     const limits = await firewallLimits(network, () => Promise.resolve(listing));
     t.deepEqual(
       limits.map((limit) => limit.includes(command ?? 'nothing')),
@@ -267,14 +270,14 @@ for (const [name, listing, command] of firewalls) {
   });
 }
 
-test("firewalld's remedy names the Pods' range of each family that is not trusted yet", async (t) => {
+test('the suggested firewalld command names the Pod CIDR of each IP family that is not trusted yet', async (t) => {
   const ipv6 = { podCidr: '', nodeIp: '', clusterPodCidr: 'FD00:10:64:0::/64', serviceCidr: '' };
   const listing = `${chain('inet firewalld', 'filter_FORWARD', 'forward', 'accept')} ip saddr 10.1.0.0/16 accept`;
   const [limit] = await firewallLimits({ ...network, ipv6 }, () => Promise.resolve(listing));
   t.regex(limit ?? '', /--zone=trusted --add-source=fd00:10:64::\/64 && /);
 });
 
-test('programs are started by shells that are kept: each gets its words, its input and its own answer', async (t) => {
+test('runInShell runs programs in pooled shells, each with its own arguments, input and result', async (t) => {
   const limits = { timeoutMs: 10_000, outputBytesMax: 100_000 };
   const sh = (script: string, input = '', more = {}): ReturnType<typeof runInShell> =>
     runInShell('/bin/sh', ['-c', script], input, { ...limits, ...more });
@@ -288,7 +291,7 @@ test('programs are started by shells that are kept: each gets its words, its inp
   t.is((await sh('echo again')).stdout, 'again\n');
   const long = `it's é\n`.repeat(50_000);
   t.is(await run('/bin/cat', [], long), long);
-  // A process that is killed meanwhile leaves no file.
+  // The input file is already unlinked, so a killed process leaves no file behind.
   t.regex(await run('/bin/readlink', ['/proc/self/fd/0'], long), / \(deleted\)$/m);
   const loud = await t.throwsAsync(run('/bin/sh', ['-c', `printf 'wrong: %060000d' 0 >&2; exit 1`]));
   t.regex(loud?.message ?? '', /wrong: 0{900,1000}$/);
@@ -298,18 +301,21 @@ test('programs are started by shells that are kept: each gets its words, its inp
   });
 });
 
-test.serial('more programs than may wait for a shell are refused at once, and those that wait are run', async (t) => {
-  const all = await Promise.allSettled(Array.from({ length: WAITING_MAX + 10 }, () => run('/bin/test', ['x'])));
-  const refused = all.flatMap((one) => (one.status === 'rejected' ? [one.reason as Error] : []));
-  t.is(refused.length, 6);
-  t.like(refused[0], {
-    code: 'DATAPLANE_COMMAND',
-    retry: 'later',
-    message: '/bin/test x failed: it was not started: 1000 programs wait for their turn already; try again later',
-  });
-});
+test.serial(
+  'programs beyond the limit of the shell queue are rejected at once, and the queued ones still run',
+  async (t) => {
+    const all = await Promise.allSettled(Array.from({ length: WAITING_MAX + 10 }, () => run('/bin/test', ['x'])));
+    const refused = all.flatMap((one) => (one.status === 'rejected' ? [one.reason as Error] : []));
+    t.is(refused.length, 6);
+    t.like(refused[0], {
+      code: 'DATAPLANE_COMMAND',
+      retry: 'later',
+      message: '/bin/test x failed: it was not started: 1000 programs wait for their turn already; try again later',
+    });
+  },
+);
 
-test('a process without room for another file says so, and runs programs again when there is some', async (t) => {
+test('running a program reports a lack of file descriptors, and works again once some are free', async (t) => {
   const script = `
     import { closeSync, openSync } from 'node:fs';
     import { run } from '#src/drivers/system/commands.ts';
@@ -325,7 +331,7 @@ test('a process without room for another file says so, and runs programs again w
   t.is(stdout.trim(), '6 late');
 });
 
-test('the lock of the data plane passes to the next one when its holder ends', async (t) => {
+test('the data plane lock passes to the next waiting node when its holder releases it', async (t) => {
   // The lock keeps no process alive by itself.
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
@@ -336,7 +342,7 @@ test('the lock of the data plane passes to the next one when its holder ends', a
   const waiting = second.acquire();
   t.true(first.owns());
   t.false(second.owns());
-  // The second is connected to the first by then, as in life.
+  // Gives the second owner time to connect to the first, as it would in a real cluster.
   await new Promise((resolve) => setTimeout(resolve, 50));
   await first.release();
   await waiting;
@@ -344,7 +350,7 @@ test('the lock of the data plane passes to the next one when its holder ends', a
   await second.release();
 });
 
-test('what the owner of the data plane has begun ends before the next one begins', async (t) => {
+test("the data plane's owner finishes its pending work before the next owner starts", async (t) => {
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
   const first = createOwnership(`work-${process.pid}`);
@@ -359,7 +365,7 @@ test('what the owner of the data plane has begun ends before the next one begins
   const next = second.acquire().then(() => order.push('next owner'));
   const released = first.release(() => Promise.resolve(void order.push('last work')));
   t.false(first.owns(), 'and it begins nothing more');
-  // Long enough for the other to take a lock that is free.
+  // This is long enough for the second owner to take the lock if it were free.
   await new Promise((resolve) => setTimeout(resolve, 150));
   t.deepEqual(order, []);
   work.resolve();
@@ -379,7 +385,7 @@ function fetchText(port: number, host: string): Promise<string> {
   });
 }
 
-/** A web server on this address that answers with it. */
+/** Starts a web server on this address that responds with the address. */
 async function serveAddress(
   t: ExecutionContext,
   host: string,
@@ -409,7 +415,7 @@ async function userspaceDataplane(
   return dataplane;
 }
 
-test('userspace: balances over endpoints, passes over one that refuses, and closes what is gone', async (t) => {
+test('userspace data plane: balances over endpoints, skips one that refuses connections, and closes removed Services', async (t) => {
   const a = await serveAddress(t, '127.77.0.2');
   const b = await serveAddress(t, '127.77.0.3');
   const dataplane = await userspaceDataplane(t);
@@ -435,7 +441,7 @@ test('userspace: balances over endpoints, passes over one that refuses, and clos
   t.is(await fetchText(18_080, '127.77.1.1'), 'ECONNREFUSED');
 });
 
-test('userspace: a node that stops while it opens addresses leaves them all to the next one', async (t) => {
+test('userspace data plane: a node that stops while it opens Service addresses releases them all', async (t) => {
   const dataplane = await userspaceDataplane(t, { connectTimeoutMs: 2001 });
   const hosts = Array.from({ length: 20 }, (_, at) => `127.77.3.${at + 1}`);
   const opening = dataplane.applyServices(
@@ -447,7 +453,7 @@ test('userspace: a node that stops while it opens addresses leaves them all to t
   t.deepEqual([...new Set(answers)], ['ECONNREFUSED']);
 });
 
-test('userspace: many Services do not hold the event loop', async (t) => {
+test('userspace data plane: applying many Services does not block the event loop', async (t) => {
   const dataplane = await userspaceDataplane(t, { connectTimeoutMs: 2002 });
   const slow: ServicePort = {
     ...web,
@@ -463,7 +469,7 @@ test('userspace: many Services do not hold the event loop', async (t) => {
   t.true(turns >= 5, `${turns} turns in more than 50 ms`);
 });
 
-test('userspace: with affinity a client stays while its endpoint lives, whatever the others do', async (t) => {
+test('userspace data plane: with session affinity a client keeps its endpoint while that exists, whatever the others do', async (t) => {
   const a = await serveAddress(t, '127.77.0.5');
   const b = await serveAddress(t, '127.77.0.6');
   const c = await serveAddress(t, '127.77.0.7');
@@ -479,7 +485,7 @@ test('userspace: with affinity a client stays while its endpoint lives, whatever
   t.deepEqual([await meet([a, b, c]), await meet([c, b, a])], [a.ip, a.ip]);
 });
 
-test('userspace: an endpoint that answered while this process stood still is not taken for silent', async (t) => {
+test('userspace data plane: an endpoint that responded while the event loop was blocked is not treated as timed out', async (t) => {
   const endpoint = await serveAddress(t, '127.77.0.4');
   const dataplane = await userspaceDataplane(t, { connectTimeoutMs: 5 });
   await dataplane.applyServices([{ ...web, clusterIps: ['127.77.1.2'], port: 18_080, endpoints: [endpoint] }]);
@@ -495,7 +501,7 @@ test('userspace: an endpoint that answered while this process stood still is not
   t.is(answer, '127.77.0.4');
 });
 
-test('sim: a crashed owner hands over to the one that waits', async (t) => {
+test('simulated data plane: ownership passes to the waiting node when the owner crashes', async (t) => {
   const host = createSimDataplaneHost();
   const a = createSimDataplane(host);
   const b = createSimDataplane(host);

@@ -1,4 +1,7 @@
-/** What the real drivers promise beyond their port: the lock across processes, errors with a remedy, log lines. */
+/**
+ * Tests of the real drivers beyond their port contracts: the cross-process lock, errors that suggest a remedy, and log
+ * lines.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { statSync } from 'node:fs';
@@ -26,7 +29,7 @@ const holderProgram = `
   setInterval(() => {}, 1000);
 `;
 
-test('the lock of a process killed with -9 is free; until then it names the process', async (t) => {
+test('the data directory lock names its holder, and is released when that process is killed with SIGKILL', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   t.teardown(() => rm(root, { recursive: true }));
   const holder = spawn(process.execPath, ['--input-type=module', '-e', holderProgram], {
@@ -46,7 +49,7 @@ test('the lock of a process killed with -9 is free; until then it names the proc
 });
 
 needs('root and namespaces', canMakeNetns())(
-  'a directory that a process of another container holds is refused, though its pid means nothing here',
+  'a data directory locked by a process in another container is refused, although that pid is not visible here',
   async (t) => {
     const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
     t.teardown(() => rm(root, { recursive: true }));
@@ -60,14 +63,14 @@ needs('root and namespaces', canMakeNetns())(
     await t.throwsAsync(createDisk(root).lock(), { code: 'DISK_LOCKED', message: /a process of another container/ });
     const closed = once(holder.stdout, 'close');
     holder.kill('SIGKILL');
-    // The end of what ran inside, not only of unshare.
+    // Waits for the process inside the namespace to exit, not only for unshare.
     await closed;
     await createDisk(root).lock();
   },
 );
 
 needs('root and namespaces', canMakeNetns())(
-  'on a file system that is read-only nobody is told to change permissions',
+  'the error for a read-only file system names that cause instead of suggesting a change of permissions',
   async (t) => {
     const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
     t.teardown(() => rm(root, { recursive: true }));
@@ -85,10 +88,10 @@ needs('root and namespaces', canMakeNetns())(
   },
 );
 
-needs('root and namespaces', canMakeNetns())('a node starts again and again on a disk that is full', async (t) => {
+needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a full disk', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   t.teardown(() => rm(root, { recursive: true }));
-  // Each life is killed on a disk that others have filled to the last byte, and what the start gave up among it.
+  // Each run is killed after the disk has been filled to the last byte, including the reserve that the start released.
   const program = `
     import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
     import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -133,7 +136,7 @@ test('the start reserve is complete when lock() returns, so no write races with 
   await disk.unlock();
 });
 
-test('of many who find a free directory at once exactly one gets it; unlock passes it on', async (t) => {
+test('exactly one of many concurrent attempts locks a free data directory, and unlock frees it for the next', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   t.teardown(() => rm(root, { recursive: true }));
   const disks = Array.from({ length: 8 }, () => createDisk(root));
@@ -144,13 +147,13 @@ test('of many who find a free directory at once exactly one gets it; unlock pass
   t.pass();
 });
 
-test('who holds a directory is told when it is removed; giving it back afterwards is no error', async (t) => {
+test('the lock holder is notified when its data directory is removed, and a later unlock succeeds', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   const disk = createDisk(root);
   const lost = Promise.withResolvers<Fault>();
   await disk.lock(lost.resolve);
   await rm(root, { recursive: true });
-  // Its timer alone keeps no process alive.
+  // The lock's own timer does not keep the process alive.
   const alive = setTimeout(() => undefined, 30_000);
   t.teardown(() => clearTimeout(alive));
   const fault = await lost.promise;
@@ -159,7 +162,7 @@ test('who holds a directory is told when it is removed; giving it back afterward
   await disk.unlock();
 });
 
-test('who holds a directory is told, too, when another has begun anew under its name', async (t) => {
+test('the lock holder is notified when another process has re-created the lock under the same path', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-lock-'));
   t.teardown(() => rm(root, { recursive: true }));
   const disk = createDisk(root);
@@ -175,18 +178,18 @@ test('who holds a directory is told, too, when another has begun anew under its 
 });
 
 needs('Linux', process.platform === 'linux')(
-  'a directory that its file system cannot sync is used; a place that cannot be read is DISK_IO',
+  'syncDirectory tolerates a file system that cannot sync directories, and an unreadable offset fails with DISK_IO',
   async (t) => {
     const disk = createDisk('/proc/self');
     await disk.syncDirectory('fdinfo');
-    // No memory is there.
+    // Address 0 is not mapped, so reading it fails.
     const file = await disk.open('mem');
     await t.throwsAsync(file.read(0, 4096), { code: 'DISK_IO' });
     await file.close();
   },
 );
 
-test('a directory that cannot be used says so with the path and a remedy', async (t) => {
+test('an unusable data directory or a full disk is reported with the path and a remedy', async (t) => {
   const disk = createDisk('/dev/null/kontiki-cannot-be-here');
   await t.throwsAsync(disk.lock(), { code: 'DISK_NOT_FOUND', message: /kontiki-cannot-be-here/ });
   const full = createDisk('/dev');
@@ -199,14 +202,14 @@ test('a directory that cannot be used says so with the path and a remedy', async
   await file.close();
 });
 
-test('a volume whose writing was cut short is written by the next try, and nothing is left of the first', async (t) => {
+test("an interrupted write of a volume's files is completed by the next write, and leaves nothing behind", async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'kontiki-volume-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const volume = { podUid: 'pod', name: 'config' };
   const file = (text: string): VolumeFile => ({ content: new TextEncoder().encode(text), mode: 0o644 });
   const volumes = createVolumeFiles(directory);
   const { hostPath } = volumes.write({ ...volume, files: { key: file('old') } });
-  // Killed between the two steps that replace the files.
+  // Simulates a kill between the two steps that replace the files.
   await symlink('..gone', join(hostPath, '..data.new'));
   volumes.write({ ...volume, files: { key: file('new') } });
   const before = await readdir(hostPath);
@@ -215,7 +218,7 @@ test('a volume whose writing was cut short is written by the next try, and nothi
   t.deepEqual(await readdir(hostPath), before);
 });
 
-test('a directory that was in use and is missing is not made anew', async (t) => {
+test('a volume directory that was in use and is missing fails with RUNTIME_VOLUME_LOST instead of being re-created', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'kontiki-volumes-'));
   t.teardown(() => rm(directory, { recursive: true }));
   const volumes = createVolumeFiles(directory);
@@ -229,7 +232,7 @@ test('a directory that was in use and is missing is not made anew', async (t) =>
   t.false(volumes.emptyDir({ ...volume, mustExist: true }).isNew);
 });
 
-test('the domain `.`, which systemd gives a machine, does not keep Pods from names', (t) => {
+test('resolvFile drops the search domain `.` that systemd sets on the host, so that Pods can resolve names', (t) => {
   const dns = { nameservers: ['10.96.0.10'], searches: ['svc.cluster.local'], options: ['ndots:5'] };
   const host = 'nameserver 127.0.0.53\noptions edns0 trust-ad\nsearch .\n';
   t.is(
@@ -238,7 +241,7 @@ test('the domain `.`, which systemd gives a machine, does not keep Pods from nam
   );
 });
 
-test('a Pod with two addresses finds its name at both, as Kubernetes writes it', (t) => {
+test("a dual-stack Pod's hosts file lists its name for both addresses, as in Kubernetes", (t) => {
   const spec = { hostname: 'db-0', fqdn: 'db-0.db.shop.svc.cluster.local', hostNetwork: false };
   const addresses = { podIp: '10.64.0.7', secondIp: 'fd00:10:64::a40:7' };
   const text = hostsFile({ ...spec, ...addresses }, { ip: '10.64.0.7', host: '' });
@@ -246,7 +249,7 @@ test('a Pod with two addresses finds its name at both, as Kubernetes writes it',
   t.deepEqual(text.split('\n').slice(-3), [`10.64.0.7\t${names}`, `fd00:10:64::a40:7\t${names}`, '']);
 });
 
-test('a log line is one line: time, level, subsystem, sentence, fields; below its level nothing', (t) => {
+test('a log entry is one line with time, level, subsystem, message and fields, and entries below the level are dropped', (t) => {
   const lines: string[] = [];
   const log = createLog({ level: 'info', write: (line) => void lines.push(line) }).scope('raft');
   log.debug('dropped');
@@ -255,18 +258,18 @@ test('a log line is one line: time, level, subsystem, sentence, fields; below it
   t.regex(lines[0] ?? '', /^\d\d:\d\d:\d\d\.\d{3} WARN  raft: first\\nsecond term=7 node=n1 why="a b"\n$/);
 });
 
-test('as JSON the line keeps its own keys, whatever the fields are called', (t) => {
+test('a JSON log entry keeps its own keys when a field has the same name', (t) => {
   const lines: string[] = [];
   createLog({ json: true, write: (line) => void lines.push(line) }).error('failed', { level: 'fake', term: 7 });
   t.like(JSON.parse(lines[0] ?? ''), { level: 'error', subsystem: 'node', message: 'failed', term: 7 });
 });
 
-test('emptyDirs lie where other programs look for those of a kubelet; what drivers mount there is never removed', async (t) => {
+test("emptyDirs use the kubelet's standard directory layout, and removing a Pod's volumes never removes CSI mounts", async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-volumes-'));
   t.teardown(() => rm(root, { recursive: true }));
   const [directory, pods] = [join(root, 'volumes'), join(root, 'pods')] as const;
   const volume = { podUid: 'u1', name: 'scratch' };
-  // Of an earlier release: its container has it mounted.
+  // An emptyDir in an earlier release's location stays there, because its container has it mounted.
   const { hostPath: old } = createVolumeFiles(directory).emptyDir({ ...volume, name: 'old' });
   const volumes = createVolumeFiles(directory, pods);
   t.deepEqual(volumes.emptyDir({ ...volume, name: 'old' }), { hostPath: old, isNew: false });

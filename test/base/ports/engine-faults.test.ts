@@ -1,6 +1,7 @@
 /**
- * Each call and each stream of each real engine is cut at each point. The caller gets its answer or a Fault, the next try works,
- * and no error escapes to the process, which would stop the node. `npm run test:long` also cuts the start and the removal of a Pod.
+ * Interrupts each call and each stream of each real container engine at every point. The caller must get its result or
+ * a Fault, the next attempt must work, and no error may escape to the process, where it would stop the node. `npm run
+ * test:long` also interrupts the start and the removal of a Pod.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -33,7 +34,7 @@ const POINTS = [
 ] as const;
 type Point = (typeof POINTS)[number];
 
-/** Cuts one of the next exchanges with the engine. */
+/** Interrupts one of the next exchanges with the engine. */
 class Cutter {
   #left = 0;
   #point: Point = POINTS[0];
@@ -50,13 +51,13 @@ class Cutter {
     return hasCut;
   }
 
-  /** Where the exchange that begins now is cut; undefined if it is not. */
+  /** Returns the point at which to interrupt the exchange that begins now, or undefined to let it pass. */
   next(): Point | undefined {
     this.#left -= 1;
     return this.#left === 0 ? this.#point : undefined;
   }
 
-  /** Each connection is one exchange. */
+  /** Creates a proxy that treats each connection as one exchange. */
   proxy(target: () => NetConnectOpts): Server {
     return createServer({ allowHalfOpen: true }, (client) => {
       const point = this.next();
@@ -75,7 +76,7 @@ class Cutter {
   }
 }
 
-/** Awaits both ends of a session, as its users do. */
+/** Awaits both the output and the exit of a session, as real callers do. */
 async function readAll(session: ExecSession): Promise<void> {
   for (const one of await Promise.allSettled([textOf(session.output), session.exited]))
     if (one.status === 'rejected') throw one.reason;
@@ -134,7 +135,7 @@ function directoryFor(t: ExecutionContext): string {
 }
 
 needs('a Docker engine', hasEngine(), { serial: true })(
-  'docker: a cut call or stream fails only its caller',
+  'docker: an interrupted call or stream fails only its caller',
   async (t) => {
     const directory = directoryFor(t);
     const cutter = new Cutter();
@@ -147,7 +148,7 @@ needs('a Docker engine', hasEngine(), { serial: true })(
 );
 
 needs('root and containerd', hasContainerd(), { serial: true })(
-  'containerd: a cut call or stream fails only its caller',
+  'containerd: an interrupted call or stream fails only its caller',
   async (t) => {
     const containerd = await startContainerd();
     const real = connectCri(containerd.socketPath);
@@ -159,7 +160,7 @@ needs('root and containerd', hasContainerd(), { serial: true })(
     let streamPort = 0;
     const streams = cutter.proxy(() => ({ host: '127.0.0.1', port: streamPort })).listen(0, '127.0.0.1');
     await once(streams, 'listening');
-    // Calls share one connection, and gRPC hands on an answer whole or not at all.
+    // Calls share one connection, and gRPC delivers a response either completely or not at all.
     const call = async (...request: Parameters<CriEngine['call']>): Promise<object> => {
       const point = cutter.next();
       const answer = point === 'before the request' ? {} : await real.call<{ url?: string }>(...request);

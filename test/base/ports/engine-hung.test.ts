@@ -1,4 +1,4 @@
-/** The Docker driver with an engine that hangs, or talks nonsense: a server of this test on a socket of its own. */
+/** Tests the Docker driver against a fake engine that hangs or sends invalid responses, on a socket of its own. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
 import { hostname, tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import { containerSpec, sandboxSpec, shell } from './contracts/runtime.ts';
 
 const ANSWER_TIMEOUT_MS = 1000;
 
-/** `answer` leaves a request open by doing nothing. */
+/** Starts a fake engine that handles requests with `answer`. A request hangs if `answer` does nothing. */
 async function engineThat(
   t: ExecutionContext,
   answer: (path: string, response: ServerResponse) => void,
@@ -59,7 +59,7 @@ const good = {
   State: { Status: 'running', Running: true, Pid: 7, StartedAt: '2026-01-01T00:00:00Z' },
 };
 
-test('a container that cannot be inspected is uncertain, the others are told, and it is not asked for again', async (t) => {
+test('docker: a container whose inspect hangs is listed as uncertain, does not hide the others, and is not inspected again', async (t) => {
   const { runtime, asked } = await engineThat(t, (path, response) => {
     if (path.startsWith('/containers/json')) json(response, listed);
     if (path.startsWith('/containers/good/')) json(response, good);
@@ -78,7 +78,7 @@ test('a container that cannot be inspected is uncertain, the others are told, an
 });
 
 needs('Linux on x86-64', process.platform === 'linux' && process.arch === 'x64')(
-  'a container that cannot be inspected may have the network of its Pod: no other one gets a second',
+  'docker: no second container is created in a Pod whose uninspectable container may own its network',
   async (t) => {
     const running: object[] = [];
     const { runtime, asked, again } = await engineThat(t, (path, response) => {
@@ -101,7 +101,7 @@ needs('Linux on x86-64', process.platform === 'linux' && process.arch === 'x64')
   },
 );
 
-test('a sandbox that cannot be inspected is told from the list: its Pod must not be made again', async (t) => {
+test('docker: a sandbox that cannot be inspected is reported from the container list, so its Pod is not re-created', async (t) => {
   const NetworkSettings = { Networks: { bridge: { IPAddress: '10.244.1.2' } } };
   const { runtime } = await engineThat(t, (path, response) => {
     if (path.startsWith('/containers/json')) json(response, [{ ...listed[1], NetworkSettings }]);
@@ -109,11 +109,11 @@ test('a sandbox that cannot be inspected is told from the list: its Pod must not
   t.like(await runtime.listSandboxes(), [{ id: 'hung', podUid: 'u', state: 'ready', ip: '10.244.1.2' }]);
 });
 
-test('an engine that answers pings and nothing else: it is there, and lists fail soon', async (t) => {
+test('docker: an engine that responds only to pings counts as reachable, and listing containers fails quickly', async (t) => {
   const { runtime } = await engineThat(t, (path, response) => {
     if (path.startsWith('/_ping')) response.end('OK');
   });
-  // As many calls as there are connections for calls.
+  // These hanging calls occupy every connection that is available for calls.
   const hung = Array.from({ length: 70 }, () => runtime.inspectContainer('x').catch(() => undefined));
   await t.notThrowsAsync(runtime.ping(5000));
   t.is((await runtime.info()).version, 'docker://unknown');
@@ -126,13 +126,13 @@ for (const [what, body] of [
   ['an object', '{"error":"no"}'],
   ['half an answer', '[{"Id":'],
 ] as const)
-  test(`an engine that answers with ${what} is told from one that has no containers`, async (t) => {
+  test(`docker: an engine that responds with ${what} is reported as unavailable, not as having no containers`, async (t) => {
     const { runtime } = await engineThat(t, (_path, response) => void response.writeHead(200).end(body));
     await t.throwsAsync(runtime.listContainers(), { code: 'RUNTIME_UNAVAILABLE' });
     await t.throwsAsync(runtime.inspectContainer('x'), { code: 'RUNTIME_UNAVAILABLE' });
   });
 
-test('the directory with its images is known of an engine of this machine only', async (t) => {
+test('docker: the image directory is known only for an engine on this machine', async (t) => {
   const info = { Name: hostname(), DockerRootDir: '/data/docker', Driver: 'overlay2', DriverStatus: [] };
   const { runtime } = await engineThat(t, (path, response) => {
     if (path.startsWith('/info')) json(response, info);
@@ -154,13 +154,13 @@ test('the directory with its images is known of an engine of this machine only',
   });
 });
 
-test('an unused image goes also when the disk is too full to note it, and is not forgotten when it cannot go', async (t) => {
+test('docker: an unused image is removed even if the disk is too full to record that, and stays tracked if removal fails', async (t) => {
   const { again, asked, directory } = await engineThat(t, (path, response) => {
     if (path.includes('stuck')) response.writeHead(500).end('{"message":"no space left on device"}');
     else json(response, []);
   });
   const file = join(directory, 'runtime', 'pulled-images.json');
-  // In the place of the file that is written first: as root, no lack of rights stops a write.
+  // A directory in place of the temporary file makes the write fail, since permissions would not stop root.
   mkdirSync(`${file}.new`, { recursive: true });
   writeFileSync(file, JSON.stringify({ 'stuck:1': 0, 'old:1': 1 }));
   const runtime = again();

@@ -1,4 +1,4 @@
-/** What only the real HTTP driver can get wrong: large bodies, many connections. */
+/** Tests cases that only the real HTTP driver can get wrong: large bodies and many connections. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
@@ -16,11 +16,14 @@ import { servedAs } from '#test/support/served-as.ts';
 import type { LargeWrites } from '#test/support/large-writes.ts';
 
 const BYTES = 900_000;
-/** One in six of them ended with the connection: with so many the mistake shows in 99 of 100 runs. */
+/**
+ * The number of requests. The bug closed the connection for one request in six, so this many reveal it in 99 of 100
+ * runs.
+ */
 const COUNT = 25;
 const ANSWER_AFTER_MS = 5;
 
-test('large writes with large answers over one connection of HTTP/1.1 are never cut off', async (t) => {
+test('large requests with large responses over one HTTP/1.1 connection are never cut off', async (t) => {
   const { authorityPem, certificatePem, privateKeyPem } = await servedAs();
   const server = await createHttp().serve({
     listen: [{ host: '127.0.0.1', port: 0 }],
@@ -29,7 +32,7 @@ test('large writes with large answers over one connection of HTTP/1.1 are never 
     clientAuthorityPem: authorityPem,
     handle(request, response) {
       void request.body({ bytesMax: 2 * BYTES, timeoutMs: 60_000 }).then(async (body) => {
-        // As long as a write takes: answered at once, the mistake does not show.
+        // Waits about as long as a real write takes, because the bug does not appear with an immediate response.
         await new Promise((resolve) => setTimeout(resolve, ANSWER_AFTER_MS));
         response.head(200, { 'content-length': String(body.length) });
         response.end(body);
@@ -55,7 +58,7 @@ test('large writes with large answers over one connection of HTTP/1.1 are never 
 const GROUPS = Array.from({ length: 3000 }, (_, i) => `directory:group-${i}`);
 const LONG_PATH = `/${'a'.repeat(40_000)}`;
 
-/** The answer to a request in this version of HTTP, with a header for each group. */
+/** Sends a request with one header per group over this HTTP version, and returns the response. */
 async function askWithGroups(version: 'h2' | 'http/1.1', port: number, ca: string): Promise<string> {
   const headers = { 'impersonate-group': GROUPS };
   const address = `https://127.0.0.1:${port}`;
@@ -73,7 +76,7 @@ async function askWithGroups(version: 'h2' | 'http/1.1', port: number, ca: strin
 }
 
 for (const version of ['h2', 'http/1.1'] as const) {
-  test(`${version}: a request may have thousands of headers and a long path`, async (t) => {
+  test(`${version}: the HTTP server accepts a request with thousands of headers and a long path`, async (t) => {
     const { authorityPem, certificatePem, privateKeyPem } = await servedAs();
     const server = await createHttp().serve({
       listen: [{ host: '127.0.0.1', port: 0 }],
@@ -93,7 +96,7 @@ for (const version of ['h2', 'http/1.1'] as const) {
 }
 
 const FILES_MAX = 128;
-/** Serves, and says for each line that it gets whether it can still open a file. */
+/** A server program that reports, for each line on its input, whether it can still open a file. */
 const fewFiles = `
   import { readdirSync } from 'node:fs';
   import { createInterface } from 'node:readline';
@@ -109,7 +112,7 @@ const fewFiles = `
   });
 `;
 
-test('clients cannot take the last file descriptor from the log and the containers', async (t) => {
+test('the HTTP server limits its connections, so that file descriptors remain for the log and the containers', async (t) => {
   const node = [process.execPath, '--input-type=module', '-e', fewFiles];
   const server = spawn('sh', ['-c', `ulimit -n ${FILES_MAX}; exec "$@"`, 'sh', ...node], {
     stdio: ['pipe', 'pipe', 'inherit'],
@@ -120,7 +123,7 @@ test('clients cannot take the last file descriptor from the log and the containe
   const sockets = Array.from({ length: 2 * FILES_MAX }, () => connect(port, '127.0.0.1'));
   t.teardown(() => sockets.forEach((socket) => socket.destroy()));
   for (const socket of sockets) socket.on('error', () => undefined);
-  // Those beyond the bound are cut off; by then the server has seen as many as it takes.
+  // Connections beyond the limit are closed, so the first close means that the server has reached its limit.
   await Promise.race(sockets.map((socket) => once(socket, 'close')));
   server.stdin.write('look\n');
   t.is((await lines.next()).value, 'files are left');

@@ -1,4 +1,4 @@
-/** The contract of Http on the real driver and the simulated one. */
+/** Runs the Http contract tests on the real driver and the simulated one. */
 import test from 'ava';
 
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';

@@ -1,4 +1,4 @@
-/** Plug-ins over real sockets: found, asked, refused, lost and found again. */
+/** Tests kubelet plug-ins over real sockets: discovery, calls, rejection, loss and rediscovery. */
 import test from 'ava';
 import { mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,8 +17,9 @@ async function until(what: () => boolean): Promise<void> {
   }
 }
 
-test('a driver registers by its socket, is asked, goes, and comes back', async (t) => {
-  // Longer than the address of a socket may be. The driver has the folder under another name, as one in a Pod has.
+test('a CSI driver registers through its socket, serves calls, is removed when it stops, and can register again', async (t) => {
+  // This path is longer than a socket address may be. The driver reaches the folder by another path, as a driver in a
+  // Pod does.
   const directory = mkdtempSync(join(tmpdir(), `kontiki-${'long-'.repeat(20)}`));
   const short = `${mkdtempSync(join(tmpdir(), 'k-'))}/f`;
   symlinkSync(directory, short);
@@ -43,7 +44,7 @@ test('a driver registers by its socket, is asked, goes, and comes back', async (
   t.deepEqual(first.refusals, ['not today']);
   refusal = undefined;
   first.stop();
-  // Its successor is another socket, and need not wait for the next attempt.
+  // The restarted driver has a new socket, so it registers without waiting for the next retry.
   const second = await serveDriver(driver, short);
   await until(() => there.length === 1);
   const [plugin] = there;
@@ -60,7 +61,7 @@ test('a driver registers by its socket, is asked, goes, and comes back', async (
   await until(() => there.length === 0);
 });
 
-test('the folder: notes outlive the process, and what is not empty is not removed', async (t) => {
+test('the plug-in folder keeps its saved records across restarts, and never removes a directory that is not empty', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'k-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const { folder } = createPlugins({ directory, log: memoryLog() });
@@ -82,7 +83,7 @@ test('the folder: notes outlive the process, and what is not empty is not remove
   for (const path of ['/var/lib/kubelets', '/var/lib/kubelet/seccomp/a.json']) t.is(folder.ownPath(path), path);
 });
 
-test('programs of the machine find its only node, and whatever was there before it stays', (t) => {
+test("linkFromHost links the host's kubelet directories to the first node only, and leaves existing directories alone", (t) => {
   const root = mkdtempSync(join(tmpdir(), 'k-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
   const [directory, hostFolder] = [join(root, 'n1/kubelet'), join(root, 'host')] as const;
@@ -98,7 +99,7 @@ test('programs of the machine find its only node, and whatever was there before 
   t.deepEqual(readdirSync(hostFolder), ['plugins']);
 });
 
-test('what is mounted below a folder, the innermost first', (t) => {
+test('mountsBelow lists the mounts under a folder, innermost first', (t) => {
   const lines = [
     '/',
     '/data/kubelet',

@@ -1,4 +1,7 @@
-/** Images of a registry that asks for a login, on each engine: who gets them, and who may use what is here already. */
+/**
+ * Tests images from a registry that requires a login, on each engine: which Pods may pull them, and which may use an
+ * image that is already present.
+ */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -57,7 +60,7 @@ const ENGINES: [string, boolean, Make][] = [
   ],
 ];
 
-/** As of a Secret of a namespace. */
+/** Builds credentials as they would come from an image pull Secret in this namespace. */
 const login = (namespace: string, username = 'ann', password = 'secret'): RegistryCredentials => ({
   registry: '127.0.0.*',
   username,
@@ -86,17 +89,20 @@ async function archiveOf(runtime: Runtime, image: string): Promise<AsyncIterable
 for (const [name, isHere, make] of ENGINES) {
   const onEngine = needs(`root, unshare and the program of ${name}`, isHere, { serial: true });
 
-  onEngine(`${name}: an image is pulled with the login of its registry, by Basic and by Bearer`, async (t) => {
-    const runtime = make(clusterOf(t)('n1'));
-    for (const host of [BASIC, BEARER]) {
-      const image = `${host}/private/first-${name}:1`;
-      await t.throwsAsync(runtime.ensureImage(image, 'IfNotPresent'), { code: 'RUNTIME_IMAGE_PULL' });
-      const wrong = runtime.ensureImage(image, 'IfNotPresent', [login('a', 'ann', 'wrong')]);
-      await t.throwsAsync(wrong, { code: 'RUNTIME_IMAGE_PULL' });
-      const logins = [login('a', 'ann', 'wrong'), login('b', 'bob')];
-      t.true((await runtime.ensureImage(image, 'IfNotPresent', logins)).pulled, 'each login has its turn');
-    }
-  });
+  onEngine(
+    `${name}: a private image is pulled with the registry's credentials, using Basic or Bearer authentication`,
+    async (t) => {
+      const runtime = make(clusterOf(t)('n1'));
+      for (const host of [BASIC, BEARER]) {
+        const image = `${host}/private/first-${name}:1`;
+        await t.throwsAsync(runtime.ensureImage(image, 'IfNotPresent'), { code: 'RUNTIME_IMAGE_PULL' });
+        const wrong = runtime.ensureImage(image, 'IfNotPresent', [login('a', 'ann', 'wrong')]);
+        await t.throwsAsync(wrong, { code: 'RUNTIME_IMAGE_PULL' });
+        const logins = [login('a', 'ann', 'wrong'), login('b', 'bob')];
+        t.true((await runtime.ensureImage(image, 'IfNotPresent', logins)).pulled, 'each login has its turn');
+      }
+    },
+  );
 
   onEngine(`${name}: a missing tag is reported as missing if one of the logins is good`, async (t) => {
     const logins = [login('a', 'ann', 'wrong'), login('b', 'bob'), login('c', 'eve')];
@@ -106,53 +112,59 @@ for (const [name, isHere, make] of ENGINES) {
     });
   });
 
-  onEngine(`${name}: what one Pod has pulled with its login is not there for others`, async (t) => {
-    const directory = clusterOf(t);
-    const image = `${BASIC}/private/second-${name}:1`;
-    const first = make(directory('n1'));
-    t.true((await first.ensureImage(image, 'IfNotPresent', [login('a')])).pulled);
-    await registry?.asked();
-    // After a restart of the node, and on another one that shares the engine.
-    for (const runtime of [make(directory('n1')), make(directory('n2'))]) {
-      t.false((await runtime.ensureImage(image, 'IfNotPresent', [login('a')])).pulled);
-      t.false((await runtime.ensureImage(image, 'Never', [login('a', 'ann', 'changed')])).pulled, 'the same Secret');
-      t.false((await runtime.ensureImage(image, 'Never', [login('b')])).pulled, 'the same login in another Secret');
-      t.deepEqual(await registry?.asked(), [], 'nobody was asked');
-      await t.throwsAsync(runtime.ensureImage(image, 'Never'), { code: 'RUNTIME_IMAGE_PRIVATE' });
-      await t.throwsAsync(runtime.ensureImage(image, 'IfNotPresent'), { code: 'RUNTIME_IMAGE_PULL' });
-      const wrong = runtime.ensureImage(image, 'IfNotPresent', [login('c', 'eve')]);
-      await t.throwsAsync(wrong, { code: 'RUNTIME_IMAGE_PULL' });
+  onEngine(
+    `${name}: a private image pulled for one Pod is not available to Pods without valid credentials`,
+    async (t) => {
+      const directory = clusterOf(t);
+      const image = `${BASIC}/private/second-${name}:1`;
+      const first = make(directory('n1'));
+      t.true((await first.ensureImage(image, 'IfNotPresent', [login('a')])).pulled);
       await registry?.asked();
-    }
-    t.true((await first.ensureImage(image, 'IfNotPresent', [login('d', 'bob')])).pulled, 'the registry was asked');
-    t.true((await registry?.asked())?.includes(`bob private/second-${name}`));
-    t.false((await first.ensureImage(image, 'Never', [login('d', 'bob')])).pulled, 'and is not asked again');
-  });
+      // The same holds after a restart of the node, and on another node that shares the engine.
+      for (const runtime of [make(directory('n1')), make(directory('n2'))]) {
+        t.false((await runtime.ensureImage(image, 'IfNotPresent', [login('a')])).pulled);
+        t.false((await runtime.ensureImage(image, 'Never', [login('a', 'ann', 'changed')])).pulled, 'the same Secret');
+        t.false((await runtime.ensureImage(image, 'Never', [login('b')])).pulled, 'the same login in another Secret');
+        t.deepEqual(await registry?.asked(), [], 'nobody was asked');
+        await t.throwsAsync(runtime.ensureImage(image, 'Never'), { code: 'RUNTIME_IMAGE_PRIVATE' });
+        await t.throwsAsync(runtime.ensureImage(image, 'IfNotPresent'), { code: 'RUNTIME_IMAGE_PULL' });
+        const wrong = runtime.ensureImage(image, 'IfNotPresent', [login('c', 'eve')]);
+        await t.throwsAsync(wrong, { code: 'RUNTIME_IMAGE_PULL' });
+        await registry?.asked();
+      }
+      t.true((await first.ensureImage(image, 'IfNotPresent', [login('d', 'bob')])).pulled, 'the registry was asked');
+      t.true((await registry?.asked())?.includes(`bob private/second-${name}`));
+      t.false((await first.ensureImage(image, 'Never', [login('d', 'bob')])).pulled, 'and is not asked again');
+    },
+  );
 
-  onEngine(`${name}: what the registry gives to everybody, and what was there before, is for all Pods`, async (t) => {
+  onEngine(`${name}: public images and images that were already on the engine are available to all Pods`, async (t) => {
     const directory = clusterOf(t);
     const image = `${BEARER}/public/app-${name}:1`;
     t.true((await make(directory('n1')).ensureImage(image, 'IfNotPresent')).pulled);
     t.false((await make(directory('n1')).ensureImage(image, 'Never')).pulled);
-    // Nobody's notes are beside this one.
+    // This runtime is in a new cluster directory, with no record of who pulled the image.
     const brought = make(clusterOf(t)('n1'));
     t.false((await brought.ensureImage(image, 'Never')).pulled);
     t.true((await brought.ensureImage(image, 'Always', [login('a')])).pulled);
     t.false((await brought.ensureImage(image, 'Never')).pulled, 'as it was');
   });
 
-  onEngine(`${name}: an image from a file is for all Pods, one from another node for whom it was given`, async (t) => {
-    const image = `${BASIC}/private/third-${name}:1`;
-    const runtime = make(clusterOf(t)('n1'));
-    await runtime.ensureImage(image, 'IfNotPresent', [login('a')]);
-    const unnamed = (namespace: string): RegistryCredentials => ({ ...login(namespace), username: '', password: '' });
-    await runtime.loadImages(await archiveOf(runtime, image), { image, login: login('b', 'bob') });
-    t.false((await runtime.ensureImage(image, 'Never', [unnamed('b')])).pulled, 'whose it is will do');
-    await t.throwsAsync(runtime.ensureImage(image, 'Never', [unnamed('c')]), { code: 'RUNTIME_IMAGE_PRIVATE' });
-    await t.throwsAsync(runtime.ensureImage(image, 'Never'), { code: 'RUNTIME_IMAGE_PRIVATE' });
-    await runtime.loadImages(await archiveOf(runtime, image));
-    t.false((await runtime.ensureImage(image, 'Never')).pulled);
-  });
+  onEngine(
+    `${name}: an image loaded from a file is available to all Pods, and one copied from a node only with its credentials`,
+    async (t) => {
+      const image = `${BASIC}/private/third-${name}:1`;
+      const runtime = make(clusterOf(t)('n1'));
+      await runtime.ensureImage(image, 'IfNotPresent', [login('a')]);
+      const unnamed = (namespace: string): RegistryCredentials => ({ ...login(namespace), username: '', password: '' });
+      await runtime.loadImages(await archiveOf(runtime, image), { image, login: login('b', 'bob') });
+      t.false((await runtime.ensureImage(image, 'Never', [unnamed('b')])).pulled, 'whose it is will do');
+      await t.throwsAsync(runtime.ensureImage(image, 'Never', [unnamed('c')]), { code: 'RUNTIME_IMAGE_PRIVATE' });
+      await t.throwsAsync(runtime.ensureImage(image, 'Never'), { code: 'RUNTIME_IMAGE_PRIVATE' });
+      await runtime.loadImages(await archiveOf(runtime, image));
+      t.false((await runtime.ensureImage(image, 'Never')).pulled);
+    },
+  );
 
   onEngine(
     `${name}: Docker and OCI archives load under the chosen names only, and keep their digests when saved`,
@@ -183,7 +195,7 @@ for (const [name, isHere, make] of ENGINES) {
   );
 
   onEngine(
-    `${name}: an image that has lost its name is removed as unused, and one with a receipt is not`,
+    `${name}: an image that has lost its tag is removed as unused, and one with a load receipt is kept`,
     async (t) => {
       const directory = clusterOf(t)('n1');
       const tag = 'a.test/replaced:1';
@@ -204,7 +216,7 @@ for (const [name, isHere, make] of ENGINES) {
 }
 
 needs('root, unshare and the program of docker', docker !== undefined, { serial: true })(
-  'docker: the sandbox image is made again after it was pruned',
+  'docker: the sandbox image is re-created after it was pruned',
   async (t) => {
     const engine = docker?.engine as Engine;
     const images = createImages(engine, memoryLog());

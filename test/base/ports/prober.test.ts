@@ -1,4 +1,7 @@
-/** Probes of a node whose process stood still: what answered in time is well, and what does not answer is not. */
+/**
+ * Tests probes on a node whose process was paused: a target that responded in time passes, and one that does not
+ * respond fails.
+ */
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -9,7 +12,7 @@ import { standStill } from '#test/support/stand-still.ts';
 const LIMIT_MS = 200;
 
 for (const type of ['tcp', 'http'] as const)
-  test(`${type}: a standstill of the node is no failure of the Pod`, async (t) => {
+  test(`a ${type} probe does not fail because the node's own process was paused`, async (t) => {
     const server = createServer((_, response) => response.end('well'));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     t.teardown(() => server.close());
@@ -21,7 +24,7 @@ for (const type of ['tcp', 'http'] as const)
     await t.notThrowsAsync(probed);
   });
 
-test('a server that never answers fails its probe', async (t) => {
+test('an HTTP probe fails with a timeout if the server never responds', async (t) => {
   const server = createServer(() => undefined);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => {
@@ -33,7 +36,7 @@ test('a server that never answers fails its probe', async (t) => {
   await t.throwsAsync(createProber().probe(target, LIMIT_MS), { message: /context deadline exceeded/ });
 });
 
-test('the path of a probe cannot choose its host', async (t) => {
+test("an HTTP probe's path cannot redirect the request to another host", async (t) => {
   const listen = async (text: string): Promise<number> => {
     const server = createServer((_, response) => response.end(text));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -63,11 +66,11 @@ async function probeOf(
   return await createProber().probe(target as ProbeTarget, 10_000);
 }
 
-test('an answer with 100 KB of headers passes an HTTP probe', async (t) => {
+test('a response with 100 KB of headers passes an HTTP probe', async (t) => {
   t.like(await probeOf(t, (_, response) => response.setHeader('x-large', 'x'.repeat(100_000)).end()), { status: 200 });
 });
 
-test('a body that never ends passes an HTTP probe after 10 KiB, and a hook at once', async (t) => {
+test('an endless response body passes an HTTP probe after 10 KiB, and passes a lifecycle hook at once', async (t) => {
   t.like(await probeOf(t, (_, response) => response.write('x'.repeat(20_000))), {
     status: 200,
     body: 'x'.repeat(10_240),

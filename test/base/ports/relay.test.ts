@@ -1,4 +1,4 @@
-/** Connections that an agent passes on to servers. */
+/** Tests the relay through which an agent forwards connections to the servers. */
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -6,7 +6,7 @@ import { createRelay } from '#src/drivers/relay.ts';
 
 const HOST = '127.0.0.1';
 
-/** Answers each byte with its own name. */
+/** Starts a server that responds to any input with its own name. */
 async function serverNamed(t: ExecutionContext, name: string): Promise<{ place: string; server: Server }> {
   const server = createServer((socket) => {
     socket.on('error', () => socket.destroy());
@@ -17,7 +17,7 @@ async function serverNamed(t: ExecutionContext, name: string): Promise<{ place: 
   return { place: `${HOST}:${(server.address() as AddressInfo).port}`, server };
 }
 
-/** A port where nobody listens. */
+/** Returns a port on which nothing listens. */
 async function freePort(): Promise<number> {
   const server = createServer().listen(0, HOST);
   await once(server, 'listening');
@@ -33,7 +33,7 @@ async function answerTo(socket: Socket): Promise<string> {
   return answer.toString();
 }
 
-test('a connection goes to the first server that takes it, and is cut when that one is no longer among them', async (t) => {
+test('the relay forwards a connection to the first server that accepts it, and closes it when that server is no longer a target', async (t) => {
   const a = await serverNamed(t, 'a');
   const b = await serverNamed(t, 'b');
   const dead = `${HOST}:${await freePort()}`;
@@ -54,7 +54,7 @@ test('a connection goes to the first server that takes it, and is cut when that 
   t.pass('without a server the client hears so at once');
 });
 
-test('a port that is taken is told by its address', async (t) => {
+test('the relay fails with HTTP_ADDRESS_IN_USE when its port is taken', async (t) => {
   const { server } = await serverNamed(t, 'a');
   const { port } = server.address() as AddressInfo;
   await t.throwsAsync(

@@ -1,4 +1,4 @@
-/** The Runtime contract on containerd, over the CRI. */
+/** Runs the Runtime contract tests on containerd, over the CRI. */
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -60,7 +60,7 @@ runtimeContract(onContainerd, 'containerd', open);
 confinementContract(onContainerd, 'containerd', open);
 nestedVolumesContract(onContainerd, 'containerd', open);
 
-onContainerd('containerd: a log that grows too long begins anew, and nothing of it is lost', async (t) => {
+onContainerd('containerd: an oversized container log is rotated without losing lines', async (t) => {
   const { runtime } = open(t);
   const { id } = await run(runtime, shell('for i in 1 2 3 4 5; do echo line $i; done; sleep 1; echo last; sleep 300'));
   const { status } = await engine.call<{ status: { logPath: string } }>('ContainerStatus', { containerId: id });
@@ -71,7 +71,7 @@ onContainerd('containerd: a log that grows too long begins anew, and nothing of 
   t.is((await textOf(await runtime.logs(id, logOptions()))).stdout, 'last\n');
 });
 
-onContainerd('containerd: a running container gets other limits, but never less memory than it uses', async (t) => {
+onContainerd("containerd: a running container's limits can be resized, but not below the memory it uses", async (t) => {
   const { runtime } = open(t);
   const holding = shell('dd if=/dev/zero bs=30M count=1 | (head -c 1; sleep 300)');
   const { id } = await run(runtime, { ...holding, resources: { memoryBytes: 64 << 20 } });
@@ -99,16 +99,19 @@ onContainerd('containerd: a reader slower than the command gets all of its outpu
   t.deepEqual([bytes, await session.exited], [900_000, { exitCode: 0 }]);
 });
 
-onContainerd('containerd: an exec that cannot start ends its output, and its exit names the program', async (t) => {
-  const { runtime } = open(t);
-  const { id } = await run(runtime, shell('sleep 300'));
-  // Whether the engine ends the output or cuts it is a race.
-  for (let round = 0; round < 3; round += 1) {
-    const session = await runtime.exec(id, { command: ['absent'], tty: false, stdin: false });
-    await t.notThrowsAsync(session.output.pump(() => undefined));
-    await t.throwsAsync(session.exited, { code: 'RUNTIME_START_FAILED', message: /"absent".*not found/ });
-  }
-});
+onContainerd(
+  'containerd: an exec that cannot start closes its output, and fails with an error that names the program',
+  async (t) => {
+    const { runtime } = open(t);
+    const { id } = await run(runtime, shell('sleep 300'));
+    // Repeats the test, because a race decides whether the engine closes the output cleanly or aborts it.
+    for (let round = 0; round < 3; round += 1) {
+      const session = await runtime.exec(id, { command: ['absent'], tty: false, stdin: false });
+      await t.notThrowsAsync(session.output.pump(() => undefined));
+      await t.throwsAsync(session.exited, { code: 'RUNTIME_START_FAILED', message: /"absent".*not found/ });
+    }
+  },
+);
 
 onContainerd('containerd: the CNI plug-in is installed again after it was removed', async (t) => {
   const { runtime } = open(t);
@@ -118,14 +121,17 @@ onContainerd('containerd: the CNI plug-in is installed again after it was remove
   t.true(existsSync(plugin));
 });
 
-onContainerd('containerd: a privileged container is made; not every machine may start one', async (t) => {
-  const { runtime } = open(t);
-  await runtime.ensureImage('kontiki/demo', 'IfNotPresent');
-  const { id } = await runtime.runSandbox(sandboxSpec());
-  await t.notThrowsAsync(runtime.createContainer(id, containerSpec({ privileged: true })));
-});
+onContainerd(
+  'containerd: a privileged container can be created (not started, which some machines do not allow)',
+  async (t) => {
+    const { runtime } = open(t);
+    await runtime.ensureImage('kontiki/demo', 'IfNotPresent');
+    const { id } = await runtime.runSandbox(sandboxSpec());
+    await t.notThrowsAsync(runtime.createContainer(id, containerSpec({ privileged: true })));
+  },
+);
 
-/** A file, and a stop signal of its own. */
+/** Builds an image archive with one file and a custom stop signal. */
 async function tinyImage(name: string): Promise<AsyncIterable<Uint8Array>> {
   const file = (path: string, content: Buffer): TarEntry => ({ path, type: 'file', content, mode: 0o644 });
   const layer = await tarBytes([file('hello', Buffer.from('world'))]);
@@ -143,38 +149,41 @@ async function tinyImage(name: string): Promise<AsyncIterable<Uint8Array>> {
   ]);
 }
 
-onContainerd('containerd: an image is a volume, names a stop signal, and goes when nothing has it', async (t) => {
-  const image = 'docker.io/kontiki-test/tiny:1';
-  const { runtime, directory } = open(t);
-  const place = await runtime.imageDirectory?.();
-  t.is(place, join(dirname(engine.socketPath), 'root/io.containerd.snapshotter.v1.overlayfs'));
-  t.is(await snapshotDirectory(engine.socketPath, 'overlayfs'), place, 'as a Docker engine that uses it has to ask');
-  t.deepEqual(await runtime.loadImages(await tinyImage(image)), [image]);
-  const spec = sandboxSpec();
-  const volume = { podUid: spec.podUid, name: 'data', image: 'kontiki-test/tiny:1' };
-  const { hostPath } = await runtime.volumes.mountImage(volume);
-  t.is(readFileSync(join(hostPath, 'hello'), 'utf8'), 'world');
-  t.deepEqual(await runtime.volumes.mountImage(volume), { hostPath });
-  writeFileSync(join(directory, 'runtime/pulled-images.json'), JSON.stringify({ [image]: 0 }));
-  t.is(await open(t, directory).runtime.removeUnusedImage(), undefined, 'a volume has it');
-  await runtime.volumes.remove(volume.podUid);
-  t.false(existsSync(hostPath));
-  t.deepEqual(await runtime.volumes.mountImage(volume), { hostPath }, 'and again');
-  await runtime.volumes.remove(volume.podUid);
+onContainerd(
+  'containerd: an image can be mounted as a volume, supplies its stop signal, and is removed only when unused',
+  async (t) => {
+    const image = 'docker.io/kontiki-test/tiny:1';
+    const { runtime, directory } = open(t);
+    const place = await runtime.imageDirectory?.();
+    t.is(place, join(dirname(engine.socketPath), 'root/io.containerd.snapshotter.v1.overlayfs'));
+    t.is(await snapshotDirectory(engine.socketPath, 'overlayfs'), place, 'as a Docker engine that uses it has to ask');
+    t.deepEqual(await runtime.loadImages(await tinyImage(image)), [image]);
+    const spec = sandboxSpec();
+    const volume = { podUid: spec.podUid, name: 'data', image: 'kontiki-test/tiny:1' };
+    const { hostPath } = await runtime.volumes.mountImage(volume);
+    t.is(readFileSync(join(hostPath, 'hello'), 'utf8'), 'world');
+    t.deepEqual(await runtime.volumes.mountImage(volume), { hostPath });
+    writeFileSync(join(directory, 'runtime/pulled-images.json'), JSON.stringify({ [image]: 0 }));
+    t.is(await open(t, directory).runtime.removeUnusedImage(), undefined, 'a volume has it');
+    await runtime.volumes.remove(volume.podUid);
+    t.false(existsSync(hostPath));
+    t.deepEqual(await runtime.volumes.mountImage(volume), { hostPath }, 'and again');
+    await runtime.volumes.remove(volume.podUid);
 
-  const sandbox = await runtime.runSandbox(spec);
-  const { id } = await runtime.createContainer(sandbox.id, containerSpec({ image }));
-  t.is((await runtime.inspectContainer(id)).stopSignal, 'SIGQUIT');
+    const sandbox = await runtime.runSandbox(spec);
+    const { id } = await runtime.createContainer(sandbox.id, containerSpec({ image }));
+    t.is((await runtime.inspectContainer(id)).stopSignal, 'SIGQUIT');
 
-  writeFileSync(join(directory, 'runtime/pulled-images.json'), JSON.stringify({ [image]: 0 }));
-  const later = open(t, directory).runtime;
-  t.is(await later.removeUnusedImage(), undefined, 'a container has it');
-  await later.removeContainer(id);
-  t.is(await later.removeUnusedImage(), image);
-  t.false((await later.listImages()).some(({ names }) => names.includes(image)));
-});
+    writeFileSync(join(directory, 'runtime/pulled-images.json'), JSON.stringify({ [image]: 0 }));
+    const later = open(t, directory).runtime;
+    t.is(await later.removeUnusedImage(), undefined, 'a container has it');
+    await later.removeContainer(id);
+    t.is(await later.removeUnusedImage(), image);
+    t.false((await later.listImages()).some(({ names }) => names.includes(image)));
+  },
+);
 
-test('without a containerd the fault names the socket and the remedy', async (t) => {
+test('containerd: the error for a missing containerd names the socket and the remedy', async (t) => {
   const nobody = connectCri('/no/such/containerd.sock');
   const fault = await t.throwsAsync(prepareCri(nobody, memoryLog()), { code: 'RUNTIME_UNAVAILABLE' });
   t.regex(fault?.message ?? '', /no containerd answers at \/no\/such\/containerd.sock .* CONTAINER_RUNTIME_ENDPOINT/);
@@ -182,7 +191,7 @@ test('without a containerd the fault names the socket and the remedy', async (t)
 });
 
 onContainerd(
-  "containerd: the self-test's image loads, and its program tells an open port from a closed one",
+  'containerd: the self-test image loads, and its program distinguishes an open port from a closed one',
   async (t) => {
     const { runtime } = open(t);
     const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');

@@ -1,4 +1,7 @@
-/** The parts of the Docker driver that need no engine: what it asks for, what it reads, how it fails. */
+/**
+ * Tests the parts of the Docker driver that need no engine: the requests it builds, the responses it parses, and its
+ * errors.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -27,7 +30,7 @@ function frame(stream: 1 | 2, text: string): Buffer {
 
 const frames = Buffer.concat([frame(1, 'out'), frame(2, 'err'), frame(1, ''), frame(1, ' more')]);
 
-test('frames: headers and payloads may be cut anywhere', async (t) => {
+test('docker: stream frames are parsed wherever their headers and payloads are split', async (t) => {
   for (let size = 1; size <= frames.length; size += 1) {
     const chunks: Buffer[] = [];
     for (let at = 0; at < frames.length; at += size) chunks.push(frames.subarray(at, at + size));
@@ -39,7 +42,7 @@ test('frames: headers and payloads may be cut anywhere', async (t) => {
   });
 });
 
-test('frames: a long line of a log has one time, however it is cut', async (t) => {
+test('docker: a long log line gets a single timestamp, however its frames are split', async (t) => {
   const lines = [frame(1, '1Z lo'), frame(2, '2Z err\n'), frame(1, '3Z n'), frame(1, '4Z g\n'), frame(1, '5Z last\n')];
   const all = Buffer.concat(lines);
   for (let size = 1; size <= all.length; size += 1) {
@@ -50,7 +53,7 @@ test('frames: a long line of a log has one time, however it is cut', async (t) =
   }
 });
 
-test('frames: nothing is read ahead of a busy handler; cancelling ends the pump', async (t) => {
+test('docker: the stream reader does not read ahead of a busy handler, and stops when cancelled', async (t) => {
   let given = 0;
   const source = Readable.from(
     (function* () {
@@ -72,7 +75,7 @@ test('frames: nothing is read ahead of a busy handler; cancelling ends the pump'
   t.is(handled, 20);
 });
 
-test('lines of JSON may be cut anywhere, inside a character too', async (t) => {
+test('jsonLines parses input that is split anywhere, even inside a character', async (t) => {
   const bytes = Buffer.from('{"a":"ä"}\n\n{"b":1}');
   const found: unknown[] = [];
   const cut = (async function* () {
@@ -95,9 +98,10 @@ for (const [mount, want] of [
     { ReadOnlyForceRecursive: true, Propagation: 'rprivate' },
   ],
 ] as const)
-  test(`docker: a mount with ${JSON.stringify(mount)}`, (t) => t.deepEqual(bindOptionsOf(mount), want));
+  test(`docker: bindOptionsOf returns the expected bind options for ${JSON.stringify(mount)}`, (t) =>
+    t.deepEqual(bindOptionsOf(mount), want));
 
-test('who insists on mounts that are read-only all the way down needs an engine that can', async (t) => {
+test('docker: recursiveReadOnly: Enabled is rejected unless the engine and the kernel support it', async (t) => {
   const mounts = [
     { volume: 'v', hostPath: '/h', containerPath: '/v', readOnly: true, recursiveReadOnly: 'Enabled' as const },
   ];
@@ -121,7 +125,7 @@ test('who insists on mounts that are read-only all the way down needs an engine 
 const facts = { id: 'sb', podUid: 'u1', podName: 'web-0', attempt: 0, hostNetwork: false, sharePids: true };
 const owner = { node: 'n1', directory: '/data/n1' };
 
-test("a container joins its sandbox, and limits and rights are the engine's words", (t) => {
+test('docker: containerBody joins the sandbox and translates command, limits and security settings for the engine', (t) => {
   const body = containerBody(
     containerSpec({
       command: ['/bin/run'],
@@ -171,7 +175,7 @@ test("a container joins its sandbox, and limits and rights are the engine's word
   t.is(bare.HostConfig?.CpuShares, 2, 'who asks for no processor time gets what others leave');
 });
 
-test('with SELinux containers have the labels that they name, and what the node mounts for them gets theirs', (t) => {
+test("docker: with SELinux, containers get their requested labels and the node's own mounts are relabelled", (t) => {
   const enforced = ['name=seccomp,profile=default', 'name=selinux'];
   const seLinux = { type: 'svirt_t', level: 's0:c1,c2', user: '' };
   t.deepEqual(securityOptions({ seLinux }, enforced), ['label=type:svirt_t', 'label=level:s0:c1,c2']);
@@ -194,7 +198,7 @@ test('with SELinux containers have the labels that they name, and what the node 
   t.is(bodyOf(false)?.Mounts?.length, 3);
 });
 
-test('a sandbox whose network is made by the data plane has no program of the engine look after it', (t) => {
+test("docker: a sandbox whose network the data plane sets up has the engine's networking disabled", (t) => {
   const bodyOf = (networkMode: string, hostNetwork = false): object =>
     sandboxBody(sandboxSpec({ hostNetwork }), { owner, image: 'pause', command: undefined, networkMode, unique: 'x' });
   t.like(bodyOf('none'), { NetworkDisabled: true, HostConfig: { NetworkMode: 'none' } });
@@ -202,7 +206,7 @@ test('a sandbox whose network is made by the data plane has no program of the en
   t.false('NetworkDisabled' in bodyOf('none', true));
 });
 
-test('with an engine that makes user namespaces a Pod has one only when it asks; Podman is told the name of the host', (t) => {
+test('docker: with userns-remap a Pod gets a user namespace only on request, and Podman is given the hostname', (t) => {
   const made = { owner, image: 'pause', command: undefined, networkMode: 'none', unique: 'x' };
   const users = (userNamespace: boolean, remaps: boolean): unknown[] => {
     const sandbox = sandboxBody(sandboxSpec({ userNamespace }), { ...made, remaps });
@@ -216,7 +220,7 @@ test('with an engine that makes user namespaces a Pod has one only when it asks;
   t.is(containerBody(containerSpec(), { owner, sandbox: facts, hostname: 'web', unique: 'x' }).Hostname, 'web');
 });
 
-test('a request to the engine does not write out all of its sockets for a log that nobody reads', (t) => {
+test("docker: inspecting the engine's HTTP agent for a debug log does not serialize all of its sockets", (t) => {
   const { modem } = connectEngine().calls as unknown as { modem: { agent: object } };
   t.is(inspect(modem.agent, { showHidden: true, depth: null }), 'Agent');
 });
@@ -255,7 +259,7 @@ for (const [what, state, expected] of [
   });
 }
 
-test('states: a run that the engine notes as ended before it began has no negative length', (t) => {
+test('docker: a container whose finish time precedes its start time is reported with a duration of zero', (t) => {
   const State = { Status: 'exited', Running: false, ExitCode: 0, Error: '', StartedAt: at(2), FinishedAt: at(1) };
   const info = { Id: 'c', Created: at(0), Image: 'x', Config: { Labels: {}, Image: 'i' }, State };
   const { startedAtMs, finishedAtMs } = containerState(info as unknown as ContainerInspectInfo);
@@ -277,7 +281,7 @@ for (const [what, error, code, words] of [
   });
 }
 
-test('faults: an engine that accepts and never answers is unavailable', async (t) => {
+test('docker: an engine that accepts connections but never responds is reported as unavailable', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-engine-'));
   const socketPath = join(directory, 's');
   const server = createServer(() => undefined).listen(socketPath);
@@ -295,7 +299,7 @@ test('faults: an engine that accepts and never answers is unavailable', async (t
   t.regex(fault?.message ?? '', /does not answer within 50 ms/);
 });
 
-test('the sandbox image is the same bytes on every node, and its program is 201 bytes', async (t) => {
+test('the sandbox image is reproducible, so every node builds the same small archive', async (t) => {
   const first = await pauseImage(undefined, 'amd64');
   const second = await pauseImage(undefined, 'amd64');
   t.is(first.reference, 'kontiki/pause:3768fc4a5b40');
@@ -303,7 +307,7 @@ test('the sandbox image is the same bytes on every node, and its program is 201 
   t.true(first.archive.length < 8192);
 });
 
-test('archives: tar reads directories, links and long paths', async (t) => {
+test('tar can list the directories, symlinks and long paths of an archive written by tarBytes', async (t) => {
   const long = `${'directory/'.repeat(14)}file`;
   const archive = await tarBytes([
     { path: 'tmp', type: 'directory', mode: 0o1777 },
@@ -316,7 +320,7 @@ test('archives: tar reads directories, links and long paths', async (t) => {
   t.true(listed.includes(long));
 });
 
-test('kontiki/demo is ours under every tag, and only that', (t) => {
+test('isDemo matches kontiki/demo with any tag, and no other image', (t) => {
   for (const image of ['kontiki/demo', 'kontiki/demo:2', 'docker.io/kontiki/demo']) t.true(isDemo(image), image);
   for (const image of ['kontiki/demos', 'else/kontiki/demo', 'demo']) t.false(isDemo(image), image);
 });

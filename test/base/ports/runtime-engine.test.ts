@@ -1,4 +1,7 @@
-/** What only a Docker engine can show: its images' settings, its confinement, and whose processes are whose. */
+/**
+ * Tests that need a real Docker engine: image settings, container confinement, and which processes belong to a
+ * container.
+ */
 import { spawn } from 'node:child_process';
 import { createServer as createHttp2, type ServerHttp2Stream } from 'node:http2';
 import { createServer } from 'node:http';
@@ -51,7 +54,7 @@ function open(t: ExecutionContext): ContainerEngine {
   return runtime;
 }
 
-onLinux('a process of this machine is not taken for one of a container, whatever its number', async (t) => {
+onLinux("a host process is never mistaken for a container's process or killed as one, whatever its pid", async (t) => {
   const stranger = spawn('sleep', ['300'], { stdio: 'ignore' });
   t.teardown(() => stranger.kill('SIGKILL'));
   await new Promise((resolve) => stranger.once('spawn', resolve));
@@ -65,7 +68,7 @@ onLinux('a process of this machine is not taken for one of a container, whatever
   t.is(stranger.exitCode, null);
 });
 
-onDocker('docker: a process of a container is proven by its control group', async (t) => {
+onDocker("docker: a container's process is identified by its cgroup", async (t) => {
   const runtime = open(t);
   const { id } = await run(runtime, shell('sleep 300'));
   const { pid = 0 } = await runtime.inspectContainer(id);
@@ -75,11 +78,11 @@ onDocker('docker: a process of a container is proven by its control group', asyn
   t.is((await ended(runtime, id)).exitCode, 137);
 });
 
-onDocker('docker: an exec ends from inside its container when no process id can be trusted', async (t) => {
+onDocker('docker: an exec is killed from inside its container when no host pid can be trusted', async (t) => {
   const runtime = open(t);
   const { id } = await run(runtime, shell('sleep 300'));
   const options = { command: ['/bin/sh', '-c', 'sleep 200; true'], tty: false, stdin: false };
-  // As for an engine on another machine: the number is nobody's here.
+  // Simulates an engine on another machine, whose pids mean nothing here.
   const session = await startExec(engine, id, { ...options, containerPid: 0 });
   const sleepers = async (): Promise<string> => {
     const listed = await runtime.exec(id, {
@@ -95,7 +98,7 @@ onDocker('docker: an exec ends from inside its container when no process id can 
   t.is((await runtime.inspectContainer(id)).state, 'running', 'only the exec ends');
 });
 
-onDocker('docker: wget in kontiki/demo heeds a time limit, also as its shell starts it', async (t) => {
+onDocker("docker: wget in kontiki/demo honors its timeout, also when started by the image's shell", async (t) => {
   const runtime = open(t);
   const serve = 'require("net").createServer(() => 0).listen(9, () => import("/kontiki/demo-server.js"))';
   const script = `node -e '${serve}' >&2 & url=http://127.0.0.1
@@ -108,75 +111,84 @@ onDocker('docker: wget in kontiki/demo heeds a time limit, also as its shell sta
   t.is(stderr.match(/wget: download timed out/g)?.length, 2, stderr);
 });
 
-onDocker('docker: what takes long is done once, and who died at it holds up nobody', async (t) => {
-  const name = `kontiki-test-once-${process.pid}`;
-  const images = createImages(engine, memoryLog());
-  const finish = Promise.withResolvers<void>();
-  let looks = 0;
-  let works = 0;
-  let isDone = false;
-  const begin = (): Promise<boolean> =>
-    onceOnEngine(engine, memoryLog(), {
-      name,
-      image: async () => (await images.pause()).image,
-      done() {
-        looks += 1;
-        return Promise.resolve(isDone || undefined);
-      },
-      async work() {
-        works += 1;
-        await finish.promise;
-        isDone = true;
-      },
+onDocker(
+  'docker: onceOnEngine runs slow work only once, and a holder that died does not block the others',
+  async (t) => {
+    const name = `kontiki-test-once-${process.pid}`;
+    const images = createImages(engine, memoryLog());
+    const finish = Promise.withResolvers<void>();
+    let looks = 0;
+    let works = 0;
+    let isDone = false;
+    const begin = (): Promise<boolean> =>
+      onceOnEngine(engine, memoryLog(), {
+        name,
+        image: async () => (await images.pause()).image,
+        done() {
+          looks += 1;
+          return Promise.resolve(isDone || undefined);
+        },
+        async work() {
+          works += 1;
+          await finish.promise;
+          isDone = true;
+        },
+      });
+    const first = begin();
+    await until('the work', () => Promise.resolve(works === 1));
+    const { Config } = await engine.calls.getContainer(name).inspect();
+    const second = begin();
+    const looked = async (): Promise<void> => {
+      const before = looks;
+      await until('some looks', () => Promise.resolve(looks > before + 2));
+    };
+    await looked();
+    const { now } = Date;
+    t.teardown(() => (Date.now = now));
+    Date.now = () => now() + 300_000;
+    await looked();
+    t.is(works, 1, 'five minutes later it still works at it');
+    finish.resolve();
+    t.deepEqual(await Promise.all([first, second]), [true, true]);
+    Date.now = now;
+
+    isDone = false;
+    const dead = Object.entries(Config.Labels).map(([key, value]) => [key, value.replace(/(?<= )\d+$/, '1')]);
+    await engine.calls.createContainer({ name, Image: Config.Image, Labels: Object.fromEntries(dead) });
+    const begunMs = performance.now();
+    await begin();
+    t.true(performance.now() - begunMs < 30_000);
+  },
+);
+
+onDocker(
+  "docker: an image's user and stop signal are reported, and a Pod's own stop signal takes precedence",
+  async (t) => {
+    const runtime = open(t);
+    const image = 'kontiki-test/signal:1';
+    await makeImage(engine, image, { User: '1234:5', StopSignal: 'SIGQUIT' });
+    t.is((await runtime.ensureImage(image, 'Never')).user, '1234:5');
+    const { id, sandboxId } = await run(runtime, {
+      image,
+      ...shell('trap "exit 3" QUIT; while :; do sleep 0.05; done'),
     });
-  const first = begin();
-  await until('the work', () => Promise.resolve(works === 1));
-  const { Config } = await engine.calls.getContainer(name).inspect();
-  const second = begin();
-  const looked = async (): Promise<void> => {
-    const before = looks;
-    await until('some looks', () => Promise.resolve(looks > before + 2));
-  };
-  await looked();
-  const { now } = Date;
-  t.teardown(() => (Date.now = now));
-  Date.now = () => now() + 300_000;
-  await looked();
-  t.is(works, 1, 'five minutes later it still works at it');
-  finish.resolve();
-  t.deepEqual(await Promise.all([first, second]), [true, true]);
-  Date.now = now;
+    const { stopSignal = '' } = await runtime.inspectContainer(id);
+    t.is(stopSignal, 'SIGQUIT');
+    const own = await runtime.createContainer(sandboxId, containerSpec({ image, attempt: 1, stopSignal: 'SIGINT' }));
+    t.is((await runtime.inspectContainer(own.id)).stopSignal, 'SIGINT');
+    // When a Pod sets only a group, it is combined with the image's user.
+    const user = { name: '1234', gid: 77 };
+    const third = await runtime.createContainer(
+      sandboxId,
+      containerSpec({ image, attempt: 2, ...shell('id -u; id -g'), user }),
+    );
+    await runtime.startContainer(third.id);
+    await ended(runtime, third.id);
+    t.is((await textOf(await runtime.logs(third.id, logOptions()))).stdout, '1234\n77\n');
+  },
+);
 
-  isDone = false;
-  const dead = Object.entries(Config.Labels).map(([key, value]) => [key, value.replace(/(?<= )\d+$/, '1')]);
-  await engine.calls.createContainer({ name, Image: Config.Image, Labels: Object.fromEntries(dead) });
-  const begunMs = performance.now();
-  await begin();
-  t.true(performance.now() - begunMs < 30_000);
-});
-
-onDocker("docker: an image's user and stop signal are told, and a Pod's own signal wins", async (t) => {
-  const runtime = open(t);
-  const image = 'kontiki-test/signal:1';
-  await makeImage(engine, image, { User: '1234:5', StopSignal: 'SIGQUIT' });
-  t.is((await runtime.ensureImage(image, 'Never')).user, '1234:5');
-  const { id, sandboxId } = await run(runtime, { image, ...shell('trap "exit 3" QUIT; while :; do sleep 0.05; done') });
-  const { stopSignal = '' } = await runtime.inspectContainer(id);
-  t.is(stopSignal, 'SIGQUIT');
-  const own = await runtime.createContainer(sandboxId, containerSpec({ image, attempt: 1, stopSignal: 'SIGINT' }));
-  t.is((await runtime.inspectContainer(own.id)).stopSignal, 'SIGINT');
-  // A group alone goes with the user of the image.
-  const user = { name: '1234', gid: 77 };
-  const third = await runtime.createContainer(
-    sandboxId,
-    containerSpec({ image, attempt: 2, ...shell('id -u; id -g'), user }),
-  );
-  await runtime.startContainer(third.id);
-  await ended(runtime, third.id);
-  t.is((await textOf(await runtime.logs(third.id, logOptions()))).stdout, '1234\n77\n');
-});
-
-onDocker('docker: memory below what the engine takes is its least, and that is told', async (t) => {
+onDocker("docker: a memory limit below the engine's minimum is raised to that minimum, with a note", async (t) => {
   const runtime = open(t);
   const { id: sandboxId } = await runtime.runSandbox(sandboxSpec());
   const spec = containerSpec({ ...shell('true'), resources: { memoryBytes: 1024 * 1024 } });
@@ -185,7 +197,7 @@ onDocker('docker: memory below what the engine takes is its least, and that is t
   t.is((await engine.calls.getContainer(id).inspect()).HostConfig.Memory, 6 * 1024 * 1024);
 });
 
-onDocker('docker: kernel settings, and a handler that the engine does not have', async (t) => {
+onDocker("docker: a Pod's sysctls are applied, and an unknown runtime handler is rejected", async (t) => {
   const runtime = open(t);
   const sysctls = { 'net.ipv4.ip_unprivileged_port_start': '80' };
   const spec = { hostNetwork: false, podIp: '10.9.8.7', sysctls };
@@ -197,7 +209,7 @@ onDocker('docker: kernel settings, and a handler that the engine does not have',
   });
 });
 
-onDocker('docker: a container finds the hosts file as it was made, whatever the one before wrote to it', async (t) => {
+onDocker('docker: each container gets a fresh hosts file, whatever the previous container wrote to it', async (t) => {
   const runtime = open(t);
   const spec = { hostNetwork: false, hostname: 'mq-0', fqdn: 'mq-0.mq.default.svc.cluster.local', podIp: '10.9.8.7' };
   const add = shell('echo 1.1.1.1 mine >> /etc/hosts; head -n 1 /etc/hosts; grep -c mine /etc/hosts; hostname -f');
@@ -212,7 +224,7 @@ onDocker('docker: a container finds the hosts file as it was made, whatever the 
   }
 });
 
-onDocker('docker: with the processes of the host a container sees this one', async (t) => {
+onDocker("docker: a container with hostPID sees the host's processes", async (t) => {
   const runtime = open(t);
   const { id } = await run(runtime, shell(`cat /proc/${process.pid}/comm`), { hostPid: true });
   await ended(runtime, id);
@@ -220,7 +232,7 @@ onDocker('docker: with the processes of the host a container sees this one', asy
   t.is((await textOf(await runtime.logs(id, logOptions()))).stdout, comm);
 });
 
-onDocker('docker: for a node that is not root a container gives volumes to a group, and removes them', async (t) => {
+onDocker('docker: on a non-root node, a helper container changes the group of volumes and removes them', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-engine-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   mkdirSync(join(directory, 'pod/data/below'), { recursive: true, mode: 0o755 });
@@ -244,7 +256,7 @@ onDocker('docker: for a node that is not root a container gives volumes to a gro
   t.false(existsSync(join(directory, 'pod')));
 });
 
-onDocker('docker: an image is a volume: its files, once for each Pod, and gone with it', async (t) => {
+onDocker('docker: an image volume is unpacked once per Pod and removed with the Pod', async (t) => {
   const runtime = open(t);
   const image = 'kontiki-test/signal:1';
   await makeImage(engine, image, {});
@@ -256,21 +268,24 @@ onDocker('docker: an image is a volume: its files, once for each Pod, and gone w
   t.false(existsSync(hostPath));
 });
 
-onDocker('docker: a running container gets other limits and goes on, but never less memory than it uses', async (t) => {
-  const runtime = open(t);
-  const holding = shell('dd if=/dev/zero bs=30M count=1 | (head -c 1; sleep 300)');
-  const { id } = await run(runtime, { ...holding, resources: { memoryBytes: 64 << 20, cpuMillis: 500 } });
-  const { pid } = await runtime.inspectContainer(id);
-  await runtime.resizeContainer(id, { memoryBytes: 96 << 20, cpuMillis: 250, cpuRequestMillis: 250 });
-  const { HostConfig, State } = await engine.calls.getContainer(id).inspect();
-  t.like(HostConfig, { Memory: 96 << 20, MemorySwap: 96 << 20, CpuQuota: 25_000, CpuShares: 256 });
-  t.is(State.Pid, pid ?? 0);
-  await until('30 MB in use', async () => ((await runtime.usage([id]))[0]?.memoryBytes ?? 0) > 30e6);
-  const less = runtime.resizeContainer(id, { memoryBytes: 16 << 20 });
-  await t.throwsAsync(less, { code: 'RUNTIME_REFUSED', message: /while the container uses/ });
-});
+onDocker(
+  "docker: a running container's limits are resized without a restart, but not below the memory it uses",
+  async (t) => {
+    const runtime = open(t);
+    const holding = shell('dd if=/dev/zero bs=30M count=1 | (head -c 1; sleep 300)');
+    const { id } = await run(runtime, { ...holding, resources: { memoryBytes: 64 << 20, cpuMillis: 500 } });
+    const { pid } = await runtime.inspectContainer(id);
+    await runtime.resizeContainer(id, { memoryBytes: 96 << 20, cpuMillis: 250, cpuRequestMillis: 250 });
+    const { HostConfig, State } = await engine.calls.getContainer(id).inspect();
+    t.like(HostConfig, { Memory: 96 << 20, MemorySwap: 96 << 20, CpuQuota: 25_000, CpuShares: 256 });
+    t.is(State.Pid, pid ?? 0);
+    await until('30 MB in use', async () => ((await runtime.usage([id]))[0]?.memoryBytes ?? 0) > 30e6);
+    const less = runtime.resizeContainer(id, { memoryBytes: 16 << 20 });
+    await t.throwsAsync(less, { code: 'RUNTIME_REFUSED', message: /while the container uses/ });
+  },
+);
 
-test('what the engine does not enforce is refused, not dropped', (t) => {
+test('docker: a security profile that the engine cannot enforce is rejected, not silently dropped', (t) => {
   const seccomp = ['name=seccomp,profile=default'];
   const wanted = { seccomp: { type: 'RuntimeDefault' }, appArmor: { type: 'Unconfined' } } as const;
   t.deepEqual(securityOptions({ ...wanted, noNewPrivileges: true }, seccomp), [
@@ -298,7 +313,7 @@ async function listen(
   return (server.address() as AddressInfo).port;
 }
 
-test('an HTTP probe follows redirects within the host, as far as Kubernetes does', async (t) => {
+test('an HTTP probe follows up to 10 redirects on the same host, as in Kubernetes', async (t) => {
   const places: Record<string, string> = {
     '/ok': '/login',
     '/bad': '/broken',
@@ -320,7 +335,7 @@ test('an HTTP probe follows redirects within the host, as far as Kubernetes does
   await t.throwsAsync(ask('/loop'), { message: /stopped after 10 redirects/ });
 });
 
-test('an HTTP probe takes what a shell answers, with plain ends of lines', async (t) => {
+test('an HTTP probe accepts a response with bare LF line endings, as a shell script sends', async (t) => {
   const server = createTcp((socket) => {
     socket.on('error', () => undefined);
     socket.once('data', () => socket.end('HTTP/1.0 200 OK\nContent-Type: text/plain\n\nok\n'));
@@ -333,7 +348,7 @@ test('an HTTP probe takes what a shell answers, with plain ends of lines', async
   t.like(answer, { status: 200, body: 'ok\n' });
 });
 
-test('a gRPC probe asks for the health of a service', async (t) => {
+test('a gRPC probe checks the health of the named service', async (t) => {
   const server = createHttp2();
   server.on('stream', (stream: ServerHttp2Stream, headers) => {
     const parts: Buffer[] = [];

@@ -1,4 +1,4 @@
-/** The Runtime contract on plain processes and on a Docker engine, and what only Docker promises. */
+/** Runs the Runtime contract tests on the process runtime and on a Docker engine, plus tests specific to each. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -56,7 +56,7 @@ const hasEngine = await pingEngine(engine, 60_000).then(
 const onLinux = needs('Linux', process.platform === 'linux', { serial: true });
 const onOwnNetns = needs('network namespaces', canMakeNetns(), { serial: true });
 const onDocker = needs(`a Docker engine at ${engine.where}`, hasEngine, { serial: true });
-/** The data plane's own namespaces and mounts are root's. */
+/** The data plane's namespaces and mounts require root. */
 const asRoot = needs(`root and a Docker engine at ${engine.where}`, hasEngine && process.getuid?.() === 0, {
   serial: true,
 });
@@ -79,7 +79,7 @@ const openDocker = (t: ExecutionContext): RuntimeHarness =>
     createDockerRuntime({ docker: engine, node: NODE, directory, network: 'netns', log: memoryLog() }),
   );
 
-/** A Pod is its one container, and the network is connected once that runs. */
+/** Opens a runtime in which each Pod is a single container, whose network is connected once it runs. */
 const openAlone = (t: ExecutionContext): RuntimeHarness => {
   const alone = (runtime: ContainerEngine): ContainerEngine => ({
     ...runtime,
@@ -97,19 +97,22 @@ confinementContract(onLinux, 'process', openProcess);
 confinementContract(onDocker, 'docker', openDocker);
 nestedVolumesContract(onDocker, 'docker', openDocker);
 
-onOwnNetns('process: a sandbox is told of once it is inside its own network namespace, not before', async (t) => {
-  const { runtime } = harness(t, (directory) => {
-    const unshare = join(directory, 'slow-unshare');
-    writeFileSync(unshare, '#!/bin/sh\nsleep 0.2\nexec unshare "$@"\n', { mode: 0o755 });
-    return createProcessRuntime({ directory, namespaces: true, limits: [], log: memoryLog(), unshare });
-  });
-  const ours = readlinkSync('/proc/self/ns/net');
-  const { netnsPath = '' } = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7' }));
-  t.not(readlinkSync(netnsPath), ours);
-});
+onOwnNetns(
+  'process runtime: runSandbox returns only once the sandbox is inside its own network namespace',
+  async (t) => {
+    const { runtime } = harness(t, (directory) => {
+      const unshare = join(directory, 'slow-unshare');
+      writeFileSync(unshare, '#!/bin/sh\nsleep 0.2\nexec unshare "$@"\n', { mode: 0o755 });
+      return createProcessRuntime({ directory, namespaces: true, limits: [], log: memoryLog(), unshare });
+    });
+    const ours = readlinkSync('/proc/self/ns/net');
+    const { netnsPath = '' } = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7' }));
+    t.not(readlinkSync(netnsPath), ours);
+  },
+);
 
 onOwnNetns(
-  'process: a program that is not there fails in a network of its own, too, and is no exit code',
+  'process runtime: a missing program in a Pod with its own network fails as a start error, not with an exit code',
   async (t) => {
     const { runtime } = harness(t, (directory) =>
       createProcessRuntime({ directory, namespaces: true, limits: [], log: memoryLog() }),
@@ -126,29 +129,32 @@ onOwnNetns(
   },
 );
 
-onOwnNetns("process: who removes a node's data directory ends its Pods: no node could find them again", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
-  const runtime = createProcessRuntime({ directory, namespaces: true, limits: [], log: memoryLog() });
-  const sandbox = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7' }));
-  const { id } = await runtime.createContainer(sandbox.id, containerSpec(shell('echo $$; exec sleep 300')));
-  await runtime.startContainer(id);
-  let pid = 0;
-  while (pid === 0) pid = Number((await textOf(await runtime.logs(id, logOptions()))).stdout);
-  const holder = Number(/\d+/.exec(sandbox.netnsPath ?? '')?.[0]);
-  t.true(isRunning(pid) && isRunning(holder));
-  rmSync(directory, { recursive: true });
-  const deadlineMs = performance.now() + 30_000;
-  while (isRunning(pid) || isRunning(holder)) {
-    t.true(performance.now() < deadlineMs, 'they run on');
-    await sleep(50);
-  }
-});
+onOwnNetns(
+  "process runtime: removing a node's data directory kills its Pods, because no node could find them again",
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
+    const runtime = createProcessRuntime({ directory, namespaces: true, limits: [], log: memoryLog() });
+    const sandbox = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7' }));
+    const { id } = await runtime.createContainer(sandbox.id, containerSpec(shell('echo $$; exec sleep 300')));
+    await runtime.startContainer(id);
+    let pid = 0;
+    while (pid === 0) pid = Number((await textOf(await runtime.logs(id, logOptions()))).stdout);
+    const holder = Number(/\d+/.exec(sandbox.netnsPath ?? '')?.[0]);
+    t.true(isRunning(pid) && isRunning(holder));
+    rmSync(directory, { recursive: true });
+    const deadlineMs = performance.now() + 30_000;
+    while (isRunning(pid) || isRunning(holder)) {
+      t.true(performance.now() < deadlineMs, 'they run on');
+      await sleep(50);
+    }
+  },
+);
 
-onLinux('process: a container that is removed before anybody could know of its process does not run on', async (t) => {
+onLinux('process runtime: a container that is removed before its pid was recorded does not keep running', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-shim-'));
   const argv = ['sleep', '300', String(process.pid)];
   writeFileSync(join(directory, 'spec.json'), JSON.stringify({ argv, cwd: '/', env: process.env }));
-  // A pipe that nobody reads holds the shim up when it wants to tell of the process.
+  // A pipe that nobody reads blocks the shim when it tries to record the process's state.
   const state = join(directory, 'state.json.new');
   execFileSync('mkfifo', [state]);
   const pipe = openSync(state, 0o10000000);
@@ -159,7 +165,7 @@ onLinux('process: a container that is removed before anybody could know of its p
     t.true(performance.now() < deadlineMs, 'it does not begin');
     await sleep(10);
   }
-  // In one step: the shim may create a file while the directory is being emptied.
+  // Renames the directory in one step, because the shim could create a file while it is being emptied.
   renameSync(directory, `${directory}-removed`);
   t.teardown(() => rmSync(`${directory}-removed`, { recursive: true }));
   const reader = openSync(`/proc/self/fd/${pipe}`, constants.O_RDONLY | constants.O_NONBLOCK);
@@ -168,7 +174,7 @@ onLinux('process: a container that is removed before anybody could know of its p
   t.false(runs(argv.join('\0')));
 });
 
-/** A process with these words in its command. */
+/** Returns whether any process has this text in its command line. */
 const runs = (words: string): boolean =>
   readdirSync('/proc').some((pid) => {
     try {
@@ -176,11 +182,11 @@ const runs = (words: string): boolean =>
         /^\d+$/.test(pid) && Number(pid) !== process.pid && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(words)
       );
     } catch {
-      return false; // It has just ended.
+      return false; // The process has just exited.
     }
   });
 
-test('process: who follows a log misses nothing when it begins anew; a long line has one time', async (t) => {
+test('process runtime: a log follower misses nothing across a rotation, and a long line gets a single timestamp', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-log-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const path = join(directory, 'log');
@@ -198,7 +204,7 @@ test('process: who follows a log misses nothing when it begins anew; a long line
   t.is((await textOf(log)).stdout.replaceAll('2026-01-01T00:00:00.000000000Z', '>'), '> first\n> long\n> last\n');
 });
 
-/** Also of a process that nobody has waited for: it does nothing any more. */
+/** Returns whether a process is running. A zombie counts as not running. */
 function isRunning(pid: number): boolean {
   try {
     return !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
@@ -207,37 +213,37 @@ function isRunning(pid: number): boolean {
   }
 }
 
-onLinux(
-  'process: arguments alone are a command, as in an image without an entrypoint; flags alone are not',
-  async (t) => {
-    const { runtime } = openProcess(t);
-    const { command = [] } = shell('echo heard $0');
-    const { id } = await run(runtime, { image: 'busybox', command: [], args: [...command, 'all'] });
-    t.is((await ended(runtime, id)).exitCode, 0);
-    t.is((await textOf(await runtime.logs(id, logOptions()))).stdout, 'heard all\n');
-    for (const args of [[], ['--serve']])
-      await t.throwsAsync(run(runtime, { image: 'prometheus', command: [], args }), { code: 'RUNTIME_IMAGE_PULL' });
-  },
-);
+onLinux('process runtime: args without a command are run as the command, unless they are only flags', async (t) => {
+  const { runtime } = openProcess(t);
+  const { command = [] } = shell('echo heard $0');
+  const { id } = await run(runtime, { image: 'busybox', command: [], args: [...command, 'all'] });
+  t.is((await ended(runtime, id)).exitCode, 0);
+  t.is((await textOf(await runtime.logs(id, logOptions()))).stdout, 'heard all\n');
+  for (const args of [[], ['--serve']])
+    await t.throwsAsync(run(runtime, { image: 'prometheus', command: [], args }), { code: 'RUNTIME_IMAGE_PULL' });
+});
 
 const encoder = new TextEncoder();
 
-onLinux('process: attach hears and is heard; the input ends with that of the first who attached', async (t) => {
-  const opened = openProcess(t);
-  const { runtime } = opened;
-  const script = 'while read line; do echo "heard $line"; echo "noted $line" >&2; done; echo over; exit 4';
-  const { id } = await run(runtime, { ...shell(script), stdin: true, stdinOnce: true });
-  // Through another life of the node: the socket is the shim's.
-  const session = await opened.again().attach(id, { tty: false, stdin: true });
-  const output = textOf(session.output);
-  await session.write(encoder.encode('one\ntwo\n'));
-  session.closeStdin();
-  t.deepEqual(await output, { stdout: 'heard one\nheard two\nover\n', stderr: 'noted one\nnoted two\n' });
-  t.is((await ended(runtime, id)).exitCode, 4);
-  t.regex((await textOf(await runtime.logs(id, logOptions()))).stdout, /heard two\nover/);
-});
+onLinux(
+  "process runtime: attach carries input and output, and stdinOnce closes stdin when the first client's input ends",
+  async (t) => {
+    const opened = openProcess(t);
+    const { runtime } = opened;
+    const script = 'while read line; do echo "heard $line"; echo "noted $line" >&2; done; echo over; exit 4';
+    const { id } = await run(runtime, { ...shell(script), stdin: true, stdinOnce: true });
+    // Attaches through a new runtime instance, as after a node restart. This works because the shim owns the socket.
+    const session = await opened.again().attach(id, { tty: false, stdin: true });
+    const output = textOf(session.output);
+    await session.write(encoder.encode('one\ntwo\n'));
+    session.closeStdin();
+    t.deepEqual(await output, { stdout: 'heard one\nheard two\nover\n', stderr: 'noted one\nnoted two\n' });
+    t.is((await ended(runtime, id)).exitCode, 4);
+    t.regex((await textOf(await runtime.logs(id, logOptions()))).stdout, /heard two\nover/);
+  },
+);
 
-onLinux('process: a container without an input is attached to by its log, from now on', async (t) => {
+onLinux('process runtime: attaching to a container without stdin follows its log from that moment', async (t) => {
   const { runtime } = openProcess(t);
   const { id } = await run(runtime, shell('echo before; sleep 0.7; echo after; exit 0'));
   for (;;) if ((await textOf(await runtime.logs(id, logOptions()))).stdout === 'before\n') break;
@@ -246,7 +252,7 @@ onLinux('process: a container without an input is attached to by its log, from n
   t.is((await textOf(session.output)).stdout, 'after\n');
 });
 
-onLinux('process: a terminal for exec and for a container, with its size', async (t) => {
+onLinux('process runtime: exec and containers can have a terminal, whose size can be set', async (t) => {
   const { runtime } = openProcess(t);
   const { id } = await run(runtime, {
     ...shell('read line; echo "you said $line on $(tty)"; exit 2'),
@@ -270,7 +276,7 @@ onLinux('process: a terminal for exec and for a container, with its size', async
   t.is((await ended(runtime, id)).exitCode, 2);
 });
 
-onLinux('process: logs of one of the two outputs', async (t) => {
+onLinux('process runtime: logs can be limited to stdout or stderr', async (t) => {
   const { runtime } = openProcess(t);
   const { id } = await run(runtime, shell('echo out; echo err >&2; echo more'));
   await ended(runtime, id);
@@ -281,7 +287,7 @@ onLinux('process: logs of one of the two outputs', async (t) => {
   });
 });
 
-onDocker("docker: limits are the kernel's: what takes too much memory ends as OOMKilled", async (t) => {
+onDocker('docker: a container that exceeds its memory limit is reported as OOMKilled', async (t) => {
   const { runtime } = openDocker(t);
   const memory = { memoryBytes: 32 * 1024 * 1024, cpuMillis: 500, cpuRequestMillis: 100 };
   const { id } = await run(runtime, {
@@ -291,7 +297,7 @@ onDocker("docker: limits are the kernel's: what takes too much memory ends as OO
   t.like(await ended(runtime, id), { exitCode: 137, reason: 'OOMKilled' });
 });
 
-asRoot('docker: a Pod with its own namespace has its name, its hosts and its resolv.conf', async (t) => {
+asRoot('docker: a Pod with its own network namespace gets its own hostname, hosts file and resolv.conf', async (t) => {
   const { runtime } = openDocker(t);
   const script =
     'hostname; cat /etc/hosts /etc/resolv.conf; id -u; pwd; ps | grep -c pause; touch /x || echo read-only';
@@ -327,7 +333,7 @@ asRoot('docker: a Pod with its own namespace has its name, its hosts and its res
   t.regex(sandbox?.netnsPath ?? '', /^\/proc\/\d+\/ns\/net$/);
 });
 
-asRoot('docker: port-forward reaches a server that listens in the Pod only', async (t) => {
+asRoot("docker: port-forward reaches a server that listens only on the Pod's loopback address", async (t) => {
   const { runtime } = openDocker(t);
   const env = [{ name: 'KONTIKI_LISTEN', value: '127.0.0.1' }];
   const { sandboxId, spec } = await run(runtime, { env }, { hostNetwork: false, podIp: '10.9.8.7' });
@@ -335,7 +341,7 @@ asRoot('docker: port-forward reaches a server that listens in the Pod only', asy
   await t.throwsAsync(runtime.dial(sandboxId, 1), { code: 'RUNTIME_DIAL' });
 });
 
-onDocker('docker: a terminal: raw output, resize, attach to standard input', async (t) => {
+onDocker('docker: attach connects to stdin, and an exec terminal has raw output and can be resized', async (t) => {
   const { runtime } = openDocker(t);
   const { id } = await run(runtime, { ...shell('read line; echo "got $line"; exit 5'), stdin: true });
   const session = await runtime.attach(id, { tty: false, stdin: true });
@@ -347,7 +353,7 @@ onDocker('docker: a terminal: raw output, resize, attach to standard input', asy
   await ended(runtime, quick.id);
   const late = await runtime.attach(quick.id, { tty: false, stdin: true });
   t.is((await textOf(late.output)).stdout, 'hi there\n', 'who comes for it finds what it said');
-  // As when it ends between the look at it and the attaching: nobody closes the input.
+  // Simulates a container that exits between the inspect and the attach, so that nothing closes the input.
   const missed = await attachTo(engine, quick.id, { tty: false, stdin: true, logs: true });
   t.is((await textOf(missed.output)).stdout, 'hi there\n');
 
@@ -361,16 +367,19 @@ onDocker('docker: a terminal: raw output, resize, attach to standard input', asy
   t.deepEqual(await terminal.exited, { exitCode: 6 });
 });
 
-onDocker("docker: policies: Never wants the image here; a failed pull is told in the engine's words", async (t) => {
-  const { runtime } = openDocker(t);
-  // Port 1 of this machine: refused at once, and nobody else is asked.
-  const image = '127.0.0.1:1/no/such:1';
-  await t.throwsAsync(runtime.ensureImage(image, 'Never'), { code: 'RUNTIME_IMAGE_NEVER_PULL' });
-  const fault = await t.throwsAsync(runtime.ensureImage(image, 'IfNotPresent'), { code: 'RUNTIME_IMAGE_PULL' });
-  t.regex(fault?.message ?? '', /127\.0\.0\.1:1/);
-});
+onDocker(
+  "docker: pull policy Never fails for an absent image, and a failed pull reports the engine's message",
+  async (t) => {
+    const { runtime } = openDocker(t);
+    // Port 1 of this machine refuses connections at once, so no real registry is contacted.
+    const image = '127.0.0.1:1/no/such:1';
+    await t.throwsAsync(runtime.ensureImage(image, 'Never'), { code: 'RUNTIME_IMAGE_NEVER_PULL' });
+    const fault = await t.throwsAsync(runtime.ensureImage(image, 'IfNotPresent'), { code: 'RUNTIME_IMAGE_PULL' });
+    t.regex(fault?.message ?? '', /127\.0\.0\.1:1/);
+  },
+);
 
-onDocker('docker: nodes that start together make kontiki/demo once', async (t) => {
+onDocker('docker: nodes that start at the same time build the kontiki/demo image only once', async (t) => {
   const first = openDocker(t);
   await engine.calls
     .getImage(referenceOf('kontiki/demo'))
@@ -391,7 +400,7 @@ onDocker('docker: nodes on one engine see their own Pods only', async (t) => {
   t.is((await two.runtime.listSandboxes()).length, 0);
 });
 
-asRoot('docker: an emptyDir of medium Memory has its size', async (t) => {
+asRoot('docker: an emptyDir with medium Memory enforces its size limit', async (t) => {
   const { runtime } = openDocker(t);
   const spec = sandboxSpec();
   const volume = { podUid: spec.podUid, name: 'fast', medium: 'Memory' as const, sizeBytes: 1024 * 1024 };
@@ -403,7 +412,7 @@ asRoot('docker: an emptyDir of medium Memory has its size', async (t) => {
 });
 
 onDocker(
-  "docker: with a bridge network Pods get the engine's addresses, and the network goes with the last",
+  'docker: on a bridge network Pods get addresses from the engine, and the network is removed with the last Pod',
   async (t) => {
     const open = (): RuntimeHarness =>
       harness(t, (directory) =>
@@ -418,7 +427,7 @@ onDocker(
       );
     const { runtime } = open();
     const second = open();
-    // The engine would make two networks of one name for two nodes that ask at once.
+    // Two concurrent requests would make the engine create two networks with the same name.
     const [{ sandboxId }, other] = await Promise.all([
       run(runtime, {}, { hostNetwork: false }),
       second.runtime.runSandbox(sandboxSpec({ hostNetwork: false })),
@@ -435,50 +444,56 @@ onDocker(
 
 const onUnix = needs('Unix sockets', process.platform !== 'win32', { serial: true });
 
-onUnix('docker wanted and not there: the fault names the socket and the remedy; auto takes processes', async (t) => {
-  const before = process.env['DOCKER_HOST'];
-  process.env['DOCKER_HOST'] = 'unix:///no/such/docker.sock';
-  t.teardown(() => {
-    if (before === undefined) delete process.env['DOCKER_HOST'];
-    else process.env['DOCKER_HOST'] = before;
-  });
-  const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
-  t.teardown(() => rmSync(directory, { recursive: true }));
-  const choice = { node: NODE, directory, routed: false, clock: createClock(), log: memoryLog() };
-  const fault = await t.throwsAsync(chooseRuntime({ ...choice, wanted: 'docker' }), { code: 'RUNTIME_UNAVAILABLE' });
-  t.regex(fault?.message ?? '', /\/no\/such\/docker\.sock.*DOCKER_HOST.*runtime: process/s);
-  t.is((await (await chooseRuntime({ ...choice, wanted: 'auto' })).info()).containers, 'hostProcess');
-});
+onUnix(
+  'if Docker is requested but absent, the error names the socket and the remedy, and `auto` falls back to processes',
+  async (t) => {
+    const before = process.env['DOCKER_HOST'];
+    process.env['DOCKER_HOST'] = 'unix:///no/such/docker.sock';
+    t.teardown(() => {
+      if (before === undefined) delete process.env['DOCKER_HOST'];
+      else process.env['DOCKER_HOST'] = before;
+    });
+    const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
+    t.teardown(() => rmSync(directory, { recursive: true }));
+    const choice = { node: NODE, directory, routed: false, clock: createClock(), log: memoryLog() };
+    const fault = await t.throwsAsync(chooseRuntime({ ...choice, wanted: 'docker' }), { code: 'RUNTIME_UNAVAILABLE' });
+    t.regex(fault?.message ?? '', /\/no\/such\/docker\.sock.*DOCKER_HOST.*runtime: process/s);
+    t.is((await (await chooseRuntime({ ...choice, wanted: 'auto' })).info()).containers, 'hostProcess');
+  },
+);
 
-onLinux('a node goes on with the runtime that its containers are with, until it is told another', async (t) => {
-  const before = process.env['DOCKER_HOST'];
-  process.env['DOCKER_HOST'] = 'unix:///no/such/docker.sock';
-  const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
-  t.teardown(() => {
-    if (before === undefined) delete process.env['DOCKER_HOST'];
-    else process.env['DOCKER_HOST'] = before;
-    rmSync(directory, { recursive: true });
-  });
-  const nameOf = async (wanted: 'auto' | 'process', at: string): Promise<string> => {
-    const choice = {
-      node: NODE,
-      directory: join(directory, at),
-      routed: false,
-      clock: createClock(),
-      log: memoryLog(),
+onLinux(
+  'with runtime `auto`, a node keeps the runtime that its containers use until another is configured',
+  async (t) => {
+    const before = process.env['DOCKER_HOST'];
+    process.env['DOCKER_HOST'] = 'unix:///no/such/docker.sock';
+    const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
+    t.teardown(() => {
+      if (before === undefined) delete process.env['DOCKER_HOST'];
+      else process.env['DOCKER_HOST'] = before;
+      rmSync(directory, { recursive: true });
+    });
+    const nameOf = async (wanted: 'auto' | 'process', at: string): Promise<string> => {
+      const choice = {
+        node: NODE,
+        directory: join(directory, at),
+        routed: false,
+        clock: createClock(),
+        log: memoryLog(),
+      };
+      return (await (await chooseRuntime({ ...choice, wanted })).info()).idScheme;
     };
-    return (await (await chooseRuntime({ ...choice, wanted })).info()).idScheme;
-  };
-  t.is(await nameOf('process', 'a'), 'kontiki');
-  t.is(readFileSync(join(directory, 'a/runtime/chosen'), 'utf8'), 'process\n');
-  // As written by a version that did not note it, with an engine that is not up yet.
-  mkdirSync(join(directory, 'b/runtime/docker/pod-0'), { recursive: true });
-  t.is(await nameOf('auto', 'b'), 'docker');
-  t.is(await nameOf('process', 'b'), 'kontiki');
-  t.is(await nameOf('auto', 'b'), 'kontiki');
-});
+    t.is(await nameOf('process', 'a'), 'kontiki');
+    t.is(readFileSync(join(directory, 'a/runtime/chosen'), 'utf8'), 'process\n');
+    // Simulates a data directory from a release that did not record the runtime, while the engine is not up yet.
+    mkdirSync(join(directory, 'b/runtime/docker/pod-0'), { recursive: true });
+    t.is(await nameOf('auto', 'b'), 'docker');
+    t.is(await nameOf('process', 'b'), 'kontiki');
+    t.is(await nameOf('auto', 'b'), 'kontiki');
+  },
+);
 
-onLinux('of a data directory that was named relative to the node, containers are told the whole path', async (t) => {
+onLinux('volume host paths are absolute even if the data directory was given as a relative path', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-runtime-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const choice = { node: NODE, routed: false, clock: createClock(), log: memoryLog(), wanted: 'process' as const };

@@ -1,4 +1,4 @@
-/** The contract of Transport on the real driver and the simulated one. */
+/** Runs the Transport contract tests on the real driver and the simulated one. */
 import { connect as connectTls } from 'node:tls';
 
 import test, { type ExecutionContext } from 'ava';
@@ -117,7 +117,7 @@ test(`simulated network: ${GUESTS}`, async (t) => {
   await guestsOf(t, { crypto: createSimCrypto({ clock, prng }), transport, run: (promise) => settle(world, promise) });
 });
 
-test('a session with one server of a port does not open the other', async (t) => {
+test("a TLS session from a port's guest server cannot be resumed to enter the node's server on the same port", async (t) => {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'one', validityDays: 1 });
   const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
@@ -162,7 +162,7 @@ test('a session with one server of a port does not open the other', async (t) =>
     let said = '';
     let kept: Buffer | undefined;
     socket.on('session', (one: Buffer) => (kept = one));
-    socket.on('error', () => undefined); // The refusal, which is what is asked for.
+    socket.on('error', () => undefined); // An error here is the expected rejection.
     socket.on('secureConnect', () => socket.write(`${upgrade.join('\r\n')}\r\n\r\n`));
     const over = new Promise<void>((resolve) => {
       socket.on('data', (chunk: Buffer) => {

@@ -1,4 +1,6 @@
-/** The real and the simulated VolumeDisk behave alike. failures/volume-disk.ts has their failures. */
+/**
+ * Checks that the real and the simulated VolumeDisk behave alike. Their failures are tested in failures/volume-disk.ts.
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { syncFile, writeParts } from '#src/volumes/process/regions.ts';
@@ -82,7 +84,7 @@ test('simulated volume disk: a power cut loses the bytes and names that were not
   });
 });
 
-test('simulated volume disk: an image that is put back has the files as they were', async (t) => {
+test('simulated volume disk: restoring a disk image returns the files to their earlier state', async (t) => {
   await onSimulatedDisk(t, async (disk, root, simulated) => {
     await disk.writeFile(`${root}/a`, 'old');
     const image = simulated.image(root, 'backup');

@@ -10,7 +10,7 @@ for (const [side, makePair] of [
   ['real', realPair],
   ['simulated', simulatedPair],
 ] as const) {
-  test(`${side} volume network: a connection names its caller, and delivers bytes in order in both directions`, async (t) => {
+  test(`${side} volume network: a connection identifies its caller, and delivers bytes in order in both directions`, async (t) => {
     const pair = await makePair(t);
     const callers: Caller[] = [];
     const { port } = await pair.listen({
@@ -46,7 +46,7 @@ for (const [side, makePair] of [
     t.true(connection.isClosed);
   });
 
-  test(`${side} volume network: a connection closes unopened if another node listens at the address`, async (t) => {
+  test(`${side} volume network: a connection closes without opening if a different node listens at the address`, async (t) => {
     const pair = await makePair(t);
     const { port } = await pair.listen({ linked: () => undefined });
     let wasOpened = false;
@@ -58,7 +58,7 @@ for (const [side, makePair] of [
     t.false(wasOpened);
   });
 
-  test(`${side} volume network: a request about content yields the pieces, then the result or the fault`, async (t) => {
+  test(`${side} volume network: a content request yields the pieces, and then the result or the fault`, async (t) => {
     const pair = await makePair(t);
     const piece = { offset: 4096, bytes: Buffer.alloc(4096, 7) };
     const answerer: Answerer = async function* (request) {

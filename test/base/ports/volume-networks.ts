@@ -10,11 +10,11 @@ import { settle } from '#test/support/virtual.ts';
 import { certificatesOf } from '#test/volumes/process-world.ts';
 
 export interface VolumeNetworkPair {
-  /** The port of `a`. */
+  /** The VolumeNetwork of process `a`. */
   caller: VolumeNetwork;
   /** Makes `b` listen until the test ends. */
   listen(listener: Partial<NodeListener>, port?: number): Promise<Listening>;
-  /** How `a` reaches that port of `b`. */
+  /** Returns the destination at which `a` reaches this TCP port of `b`. */
   destination(port: number): Destination;
   /** Lets time pass until the promise settles. */
   run<T>(promise: Promise<T>): Promise<T>;
@@ -58,7 +58,7 @@ export const simulatedPair: MakePair = (t) => {
   return pairOf(t, [portOf('a'), portOf('b')], { host: 'b', run: (promise) => settle(world, promise) });
 };
 
-/** Reads a whole response about content. */
+/** Reads all pieces and the result of a response to a content request. */
 export async function collect(response: ReturnType<Answerer>): Promise<{ pieces: Piece[]; result: unknown }> {
   const pieces: Piece[] = [];
   for (;;) {

@@ -1,4 +1,4 @@
-/** Messages that are sent at once do not share TLS records: see webSocketOf in the driver. */
+/** Checks that WebSocket messages sent together do not share a TLS record. See `webSocketOf` in the driver. */
 import { once } from 'node:events';
 import { createServer, connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -9,10 +9,10 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 
 const APPLICATION_DATA = 23;
-/** What a record of TLS 1.2 with AES-GCM holds beside the bytes it carries: nonce and tag. */
+/** The bytes that a TLS 1.2 AES-GCM record adds to its payload: the nonce and the tag. */
 const RECORD_OVERHEAD_BYTES = 24;
 
-/** The lengths of what the records of application data carry. */
+/** Returns the payload length of each TLS application data record. */
 function payloads(bytes: Buffer): number[] {
   const lengths: number[] = [];
   for (let at = 0; at + 5 <= bytes.length; at += 5 + bytes.readUInt16BE(at + 3)) {
@@ -21,7 +21,7 @@ function payloads(bytes: Buffer): number[] {
   return lengths;
 }
 
-test('three messages and the end of a WebSocket, sent in one turn, are four records', async (t) => {
+test('three WebSocket messages and a close frame sent in one event-loop turn use four TLS records', async (t) => {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'serving', validityDays: 1 });
   const clients = await crypto.createAuthority({ commonName: 'clients', validityDays: 1 });
@@ -69,7 +69,7 @@ test('three messages and the end of a WebSocket, sent in one turn, are four reco
     'GET / HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' +
       'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Protocol: v4.channel.k8s.io\r\n\r\n',
   );
-  // The end of a WebSocket is two bytes of code behind a header of two bytes; it is the last record.
+  // The close frame is the last record: a two-byte header and a two-byte status code.
   let carried: number[] = [];
   do {
     await once(client, 'data');

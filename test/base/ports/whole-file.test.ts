@@ -1,10 +1,10 @@
-/** Small files that a start depends on, under power cuts at every moment of a write. */
+/** Tests the atomic writing of small files that startup depends on, with a power cut at every moment of the write. */
 import test from 'ava';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 import { runEvents } from '#test/support/virtual.ts';
 
-test('a power cut at any moment leaves the old file or the new one; when the write has ended, the new one', async (t) => {
+test('a power cut during an atomic file write leaves the old or the new file, and always the new one after the write returns', async (t) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 12; seed += 1) {
     for (let events = 0; events <= 12; events += 1) {

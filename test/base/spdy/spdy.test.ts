@@ -23,12 +23,15 @@ import { drained } from '#test/support/virtual.ts';
 const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);
 const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-test('SPDY/3 §2.6.10.1: the dictionary is the one of the specification', (t) => {
+test('SPDY/3 §2.6.10.1: the compression dictionary has the specified length and id', (t) => {
   t.is(DICTIONARY.length, 1423);
   t.is(DICTIONARY_ID, 0xe3c6a7c2);
 });
 
-/** A header block as another implementation writes it: zlib, sync flush, one stream for all blocks. */
+/**
+ * Builds an uncompressed header block. The tests compress it as another implementation would: with zlib, a sync flush
+ * and one stream for all blocks.
+ */
 function blockOf(headers: Record<string, string>): Buffer {
   const parts: Buffer[] = [];
   const number = (value: number): void => {
@@ -70,7 +73,7 @@ for (const [level, strategy] of [
   [9, constants.Z_HUFFMAN_ONLY],
   [9, constants.Z_RLE],
 ] as const) {
-  test(`headers that zlib compressed are read, level ${level}, strategy ${strategy}`, async (t) => {
+  test(`SPDY: HeaderReader decodes headers that zlib compressed with level ${level} and strategy ${strategy}`, async (t) => {
     const sent = Array.from({ length: 12 }, (_, i) => ({
       streamtype: i % 2 === 0 ? 'error' : 'data',
       port: String(8000 + i),
@@ -84,7 +87,7 @@ for (const [level, strategy] of [
   });
 }
 
-test('headers of ours are read by zlib', async (t) => {
+test('SPDY: zlib decodes the headers that HeaderWriter writes', async (t) => {
   const writer = new HeaderWriter();
   const inflate = createInflate({ dictionary: DICTIONARY });
   const got: Buffer[] = [];
@@ -96,7 +99,7 @@ test('headers of ours are read by zlib', async (t) => {
   t.deepEqual(Buffer.concat(got), Buffer.concat(sent.map(blockOf)));
 });
 
-test('what unfolds to too much, names another dictionary or ends early is refused', async (t) => {
+test('SPDY: a header block that inflates beyond the limit, uses another dictionary or is truncated is rejected', async (t) => {
   const [bomb = Buffer.alloc(0)] = await zlibBlocks([blockOf({ a: 'x'.repeat(HEADER_BYTES_MAX) })], { level: 9 });
   t.true(bomb.length < 1000);
   t.throws(() => new HeaderReader().read(bomb), { code: 'SPDY_COMPRESSION', message: /more than 65536 bytes/ });
@@ -132,7 +135,7 @@ const anyFrame: fc.Arbitrary<Frame> = fc.oneof(
   }),
 );
 
-/** Pieces of data frames put together again. */
+/** Reassembles data frames that were split into pieces. */
 function joinedFrames(frames: Iterable<Frame>): unknown[] {
   const joined: unknown[] = [];
   let open: { streamId: number; payload: number[] } | undefined;
@@ -147,7 +150,7 @@ function joinedFrames(frames: Iterable<Frame>): unknown[] {
   return joined;
 }
 
-test('frames survive any cutting of the bytes', (t) => {
+test('SPDY: FrameReader returns the same frames however the bytes are split', (t) => {
   fc.assert(
     fc.property(fc.array(anyFrame, { maxLength: 10 }), fc.array(fc.integer({ min: 1, max: 40 })), (frames, cuts) => {
       const wire = Buffer.concat(frames.map(encodeFrame));
@@ -186,7 +189,7 @@ interface Side {
   ended: boolean;
 }
 
-/** Two connections joined by a wire that delivers a turn later; `window` is what a transport holds. */
+/** Creates a client and a server connection, joined by a wire that delivers bytes one event-loop turn later. */
 function pair(): { client: Side; server: Side } {
   const side = (role: 'client' | 'server', other: () => Side): Side => {
     const made: Side = {
@@ -223,7 +226,7 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 50; i += 1) await drained();
 }
 
-test('a stream carries bytes both ways and ends in halves', async (t) => {
+test('SPDY: a stream carries bytes in both directions, and each direction closes separately', async (t) => {
   const { client, server } = pair();
   const here = client.connection.open(new Map([['streamType', 'data']]));
   await settled();
@@ -243,7 +246,7 @@ test('a stream carries bytes both ways and ends in halves', async (t) => {
   t.is(broken, false);
 });
 
-test('a client still reads what came before the server reset its streams and left', async (t) => {
+test('SPDY: a client can still read the data that arrived before the server reset the stream and closed', async (t) => {
   const { client, server } = pair();
   const here = client.connection.open(new Map());
   await settled();
@@ -258,7 +261,7 @@ test('a client still reads what came before the server reset its streams and lef
   await t.throwsAsync(async () => await here.read(), { code: 'SPDY_CLOSED' });
 });
 
-test('megabytes pass through windows, in order, with a reader that is slow', async (t) => {
+test('SPDY: 5 MiB pass through flow control in order to a slow reader', async (t) => {
   const { client, server } = pair();
   const here = client.connection.open(new Map());
   await settled();
@@ -281,7 +284,7 @@ test('megabytes pass through windows, in order, with a reader that is slow', asy
   t.false(server.paused);
 });
 
-test('a client without windows is slowed down by its transport, not cut', async (t) => {
+test('SPDY: a client that ignores flow control is slowed by pausing its transport, not disconnected', async (t) => {
   const { client, server } = pair();
   const here = client.connection.open(new Map());
   await settled();
@@ -295,7 +298,7 @@ test('a client without windows is slowed down by its transport, not cut', async 
   t.is(server.closed, undefined);
 });
 
-test('a side that has shown windows is not sent more than they take', async (t) => {
+test('SPDY: a peer that has announced a window size is not sent more than the window allows', async (t) => {
   const { client, server } = pair();
   const here = client.connection.open(new Map());
   await settled();
@@ -312,7 +315,7 @@ test('a side that has shown windows is not sent more than they take', async (t) 
   t.true(done);
 });
 
-test('too many streams are refused one by one', async (t) => {
+test('SPDY: a stream beyond STREAMS_MAX is refused, and the connection stays open', async (t) => {
   const { client, server } = pair();
   const streams = Array.from({ length: STREAMS_MAX + 1 }, () => client.connection.open(new Map()));
   await settled();
@@ -348,7 +351,7 @@ const broken: [string, Uint8Array | number[], RegExp][] = [
   ['settings that promise more than they hold', [0x80, 3, 0, 4, 0, 0, 0, 4, 0, 0, 0, 9], /SETTINGS of 9/],
 ];
 for (const [what, sent, message] of broken) {
-  test(`malformed: ${what} ends the connection`, async (t) => {
+  test(`SPDY: malformed input closes the connection: ${what}`, async (t) => {
     const { client, server } = pair();
     const here = client.connection.open(new Map());
     await settled();
@@ -360,7 +363,7 @@ for (const [what, sent, message] of broken) {
   });
 }
 
-test('random bytes end the connection or are ignored, and never do anything else', (t) => {
+test('SPDY: random bytes either close the connection with a protocol error or are ignored', (t) => {
   const isKnown = (reason: string): boolean => /^malformed SPDY|^compressed headers are broken/.test(reason);
   const valid = encodeFrame({
     type: 'synStream',

@@ -1,4 +1,4 @@
-/** What every Clock promises. */
+/** Contract tests that every implementation of the Clock port must pass. */
 import type { TestFn } from 'ava';
 
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -31,7 +31,7 @@ export function clockContract(test: TestFn, name: string, make: () => ClockFixtu
     t.pass();
   });
 
-  test(`${name}: nothing fires in the turn that asked for it`, async (t) => {
+  test(`${name}: after(0), soon and endOfTurn never run their callback synchronously`, async (t) => {
     const { clock, run } = make();
     const fired: string[] = [];
     clock.after(0, () => fired.push('after'));
@@ -39,7 +39,8 @@ export function clockContract(test: TestFn, name: string, make: () => ClockFixtu
     clock.endOfTurn(() => fired.push('endOfTurn'));
     t.deepEqual(fired, []);
     await run(elapsed(clock, 5));
-    // After a pause of the process all timers that are due come before everything else; a new one does not.
+    // If the process was paused, overdue timers fire before all other callbacks. Waiting for a new timer lets those
+    // callbacks run.
     await run(elapsed(clock, 1));
     t.deepEqual(fired.toSorted(), ['after', 'endOfTurn', 'soon']);
   });

@@ -1,4 +1,4 @@
-/** What every Crypto promises. */
+/** Contract tests that every implementation of the Crypto port must pass. */
 import { readFileSync } from 'node:fs';
 import type { TestFn } from 'ava';
 
@@ -22,7 +22,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     return { authority, pem };
   };
 
-  test(`${name}: a certificate says what was asked for`, async (t) => {
+  test(`${name}: an issued certificate has the requested names, addresses and validity`, async (t) => {
     const { crypto, nowMs } = make();
     const { pem } = await issued(crypto);
     t.true(pem.startsWith('-----BEGIN CERTIFICATE-----\n'));
@@ -36,7 +36,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.regex(facts.fingerprint, /^[0-9a-f]{64}$/);
   });
 
-  test(`${name}: names are written as they were given, whatever letters they have`, async (t) => {
+  test(`${name}: certificate names with special or non-ASCII characters are preserved exactly`, async (t) => {
     const { crypto } = make();
     const authority = await crypto.createAuthority({ commonName: 'Hörde "7", a=b', validityDays: 1 });
     const { publicKeyPem } = await crypto.generateKeyPair();
@@ -47,7 +47,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.like(crypto.describeCertificate(pem), names);
   });
 
-  test(`${name}: verification checks the issuer, its key and the dates`, async (t) => {
+  test(`${name}: verifyCertificate checks the issuer, its key and the validity dates`, async (t) => {
     const { crypto, nowMs } = make();
     const { authority, pem } = await issued(crypto);
     // The same name with another key must not pass.
@@ -61,7 +61,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.false(await crypto.verifyCertificate('nonsense', authority.certificatePem, nowMs));
   });
 
-  test(`${name}: a request is signed as it was written, for as long as it may be`, async (t) => {
+  test(`${name}: signRequest keeps the request's names, and never signs beyond the authority's expiry`, async (t) => {
     const { crypto, nowMs } = make();
     const authority = await crypto.createAuthority({ commonName: 'clients', validityDays: 10 });
     const requestPem = readFileSync(new URL('../../../fixtures/signing-requests/serving.pem', import.meta.url), 'utf8');
@@ -78,7 +78,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     await t.throwsAsync(nonsense, { code: 'CERTIFICATE_INVALID' });
   });
 
-  test(`${name}: bytes that are no certificate are CERTIFICATE_INVALID`, async (t) => {
+  test(`${name}: an invalid certificate or public key fails with CERTIFICATE_INVALID`, async (t) => {
     const { crypto } = make();
     t.throws(() => crypto.describeCertificate('nonsense'), { code: 'CERTIFICATE_INVALID' });
     const authority = await crypto.createAuthority({ commonName: 'a', validityDays: 1 });
@@ -86,7 +86,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     await t.throwsAsync(crypto.issueCertificate(authority, spec), { code: 'CERTIFICATE_INVALID' });
   });
 
-  test(`${name}: a signature fits its key and its bytes only`, async (t) => {
+  test(`${name}: a signature verifies only with its own key and the signed bytes`, async (t) => {
     const { crypto } = make();
     const own = await crypto.generateKeyPair();
     const other = await crypto.generateKeyPair();
@@ -101,7 +101,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.false(await crypto.verifySignature('nonsense', bytes, signature));
   });
 
-  test(`${name}: a certificate stands for its key, in signatures and in a secret that two share`, async (t) => {
+  test(`${name}: a certificate can be used as a public key for signature verification and key agreement`, async (t) => {
     const { crypto } = make();
     const authority = () => crypto.createAuthority({ commonName: 'site', validityDays: 1 });
     const a = await authority();
@@ -118,7 +118,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.throws(() => crypto.agree(a.privateKeyPem, 'nonsense'), { code: 'CERTIFICATE_INVALID' });
   });
 
-  test(`${name}: a public key has a name of its own and two coordinates`, async (t) => {
+  test(`${name}: describePublicKey returns a stable, unique key id and two coordinates`, async (t) => {
     const { crypto } = make();
     const own = await crypto.generateKeyPair();
     const other = await crypto.generateKeyPair();
@@ -129,7 +129,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.throws(() => crypto.describePublicKey('nonsense'), { code: 'CERTIFICATE_INVALID' });
   });
 
-  test(`${name}: a leaf does not outlive its authority`, async (t) => {
+  test(`${name}: a leaf certificate expires no later than its authority`, async (t) => {
     const { crypto } = make();
     const authority = await crypto.createAuthority({ commonName: 'a', validityDays: 1 });
     const { publicKeyPem } = await crypto.generateKeyPair();
@@ -138,7 +138,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.is(leaf.notAfterMs, crypto.describeCertificate(authority.certificatePem).notAfterMs);
   });
 
-  test(`${name}: a certificate can begin before today, and never before its authority`, async (t) => {
+  test(`${name}: a certificate can be backdated, but not before its authority's notBefore`, async (t) => {
     const { crypto, nowMs } = make();
     const authority = await crypto.createAuthority({ commonName: 'a', validityDays: 900, backdatedDays: 100 });
     const { publicKeyPem } = await crypto.generateKeyPair();
@@ -151,7 +151,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.is((await issue(200)).notBeforeMs, notBeforeMs);
   });
 
-  test(`${name}: an authority can be given a later end, and its certificates stay good`, async (t) => {
+  test(`${name}: extendAuthority postpones an authority's expiry, and its existing certificates remain valid`, async (t) => {
     const { crypto, nowMs } = make();
     const short = await crypto.createAuthority({ commonName: 'a', validityDays: 1 });
     const { publicKeyPem } = await crypto.generateKeyPair();
@@ -163,7 +163,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.true(await crypto.verifyCertificate(await crypto.issueCertificate(short, spec), long.certificatePem, nowMs));
   });
 
-  test(`${name}: several authorities are trusted together, and one can vouch for another`, async (t) => {
+  test(`${name}: a bundle of several authorities is trusted, and one authority can cross-sign another`, async (t) => {
     const { crypto, nowMs } = make();
     const old = await crypto.createAuthority({ commonName: 'old', validityDays: 30 });
     const next = await crypto.createAuthority({ commonName: 'next', validityDays: 900 });
@@ -179,7 +179,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.is(crypto.describeCertificate(crossed).notAfterMs, notAfterMs);
   });
 
-  test(`${name}: sealed bytes open with the same key and context only`, async (t) => {
+  test(`${name}: encrypted bytes decrypt only with the same key and context`, async (t) => {
     const { crypto } = make();
     const key = crypto.sha256(new TextEncoder().encode('key'));
     const plain = new TextEncoder().encode('a secret');
@@ -199,7 +199,7 @@ export function cryptoContract(test: TestFn, name: string, make: () => { crypto:
     t.throws(() => crypto.openNow(key, damaged, 'keys/peers'), broken);
   });
 
-  test(`${name}: sha256 and equal`, (t) => {
+  test(`${name}: sha256 matches the FIPS 180-4 vector, and equal compares byte arrays`, (t) => {
     const { crypto } = make();
     const digest = crypto.sha256(new TextEncoder().encode('abc'));
     const hex = Array.from(digest, (byte) => byte.toString(16).padStart(2, '0')).join('');

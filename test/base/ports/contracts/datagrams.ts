@@ -1,4 +1,7 @@
-/** What every Datagrams promises. `make` gives another process of the same machine each time. */
+/**
+ * Contract tests that every implementation of the Datagrams port must pass. Each call to `make` returns another process
+ * on the same machine.
+ */
 import type { TestFn } from 'ava';
 
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
@@ -12,7 +15,7 @@ export function datagramsContract(
   const any = (): boolean => true;
 
   for (const way of ['udp', 'tcp'] as const)
-    test(`${name}: a question over ${way} gets the answer that is taken, and the server knows who asks`, async (t) => {
+    test(`${name}: a query over ${way} returns the accepted response, and the server sees the client's address`, async (t) => {
       const { datagrams, within } = make();
       const server = await datagrams.serve({
         host,
@@ -35,16 +38,16 @@ export function datagramsContract(
       });
     });
 
-  test(`${name}: where no packet can be sent, that is an answer, too`, async (t) => {
+  test(`${name}: a query that cannot be sent fails with DATAGRAM_UNREACHABLE`, async (t) => {
     const { datagrams, within } = make();
-    // No address: the kernel is not even asked.
+    // The host is not an IP address, so the query fails before it reaches the kernel.
     const asked = { target: { host: 'nowhere', port: 53 }, way: 'udp', message: Uint8Array.of(1) } as const;
     await t.throwsAsync(within(datagrams.ask({ ...asked, accept: any, timeoutMs: 5000 })), {
       code: 'DATAGRAM_UNREACHABLE',
     });
   });
 
-  test(`${name}: who gets no answer is told so in time`, async (t) => {
+  test(`${name}: a query without an acceptable response fails with DATAGRAM_TIMEOUT`, async (t) => {
     const { datagrams, within } = make();
     const server = await datagrams.serve({ host, port: 0, handle: (_, __, answer) => answer(Uint8Array.of(1)) });
     const asked = { target: { host, port: server.port }, way: 'udp', message: Uint8Array.of(1) } as const;
@@ -54,7 +57,7 @@ export function datagramsContract(
     await server.close();
   });
 
-  test(`${name}: a port is shared by those who agree to it, and goes on when one of them ends`, async (t) => {
+  test(`${name}: servers can share a port only if all set \`shared\`, and the port keeps working when one closes`, async (t) => {
     const { datagrams, within } = make();
     const options = {
       host,

@@ -1,11 +1,17 @@
-/** What every Disk promises while nothing crashes; what a crash does is the simulator's to show. */
+/**
+ * Contract tests that every implementation of the Disk port must pass while nothing crashes. Crash behavior is tested
+ * with the simulator.
+ */
 import type { ExecutionContext, TestFn } from 'ava';
 
 import type { Disk } from '#src/base/ports/disk.ts';
 
 export interface DiskFixture {
   disk: Disk;
-  /** Another Disk on the same directory, as a second process has it; undefined where there is no such thing. */
+  /**
+   * A second Disk on the same directory, as another process would have. Undefined if the implementation has no such
+   * thing.
+   */
   second?: Disk;
   run: <T>(promise: Promise<T>) => Promise<T>;
   dispose?: () => Promise<void>;
@@ -14,7 +20,9 @@ export interface DiskFixture {
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 const read = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-/** `isDirectory`: it is a directory of a machine, which processes hold for themselves. */
+/**
+ * Declares the contract tests. `isDirectory` is true if the Disk is a directory on a machine that one process can lock.
+ */
 export function diskContract(
   test: TestFn,
   name: string,
@@ -48,17 +56,20 @@ export function diskContract(
     await file.close();
   });
 
-  withDisk('a write beyond the end leaves zeros between, and many chunks arrive in order', async (t, disk) => {
-    const file = await disk.open('a', { create: true });
-    const chunks = Array.from({ length: 2500 }, (_, i) => new Uint8Array([i & 0xff]));
-    await file.write(1000, chunks);
-    const bytes = await file.read(998, 4);
-    t.deepEqual([...bytes], [0, 0, 0, 1]);
-    t.is((await file.read(1000 + 2499, 10))[0], 2499 & 0xff);
-    await file.close();
-  });
+  withDisk(
+    'a write beyond the end of a file fills the gap with zeros, and many chunks are written in order',
+    async (t, disk) => {
+      const file = await disk.open('a', { create: true });
+      const chunks = Array.from({ length: 2500 }, (_, i) => new Uint8Array([i & 0xff]));
+      await file.write(1000, chunks);
+      const bytes = await file.read(998, 4);
+      t.deepEqual([...bytes], [0, 0, 0, 1]);
+      t.is((await file.read(1000 + 2499, 10))[0], 2499 & 0xff);
+      await file.close();
+    },
+  );
 
-  withDisk('truncate shortens, and lengthens with zeros', async (t, disk) => {
+  withDisk('truncate shortens a file, or extends it with zeros', async (t, disk) => {
     const file = await disk.open('a', { create: true });
     await file.write(0, [text('abcdef')]);
     await file.truncate(2);
@@ -73,7 +84,7 @@ export function diskContract(
     await t.throwsAsync(disk.rename('missing', 'b'), { code: 'DISK_NOT_FOUND', message: /missing/ });
   });
 
-  withDisk('names: list is sorted, rename replaces, remove is idempotent', async (t, disk) => {
+  withDisk('list returns sorted names, rename replaces its target, and remove is idempotent', async (t, disk) => {
     await disk.makeDirectory('d/e');
     await disk.makeDirectory('d/e');
     for (const path of ['d/z', 'd/a']) await (await disk.open(path, { create: true })).close();
@@ -83,7 +94,7 @@ export function diskContract(
     await file.write(0, [text('z')]);
     await disk.rename('d/z', 'd/a');
     t.deepEqual(await disk.list('d'), ['a', 'e']);
-    // The handle goes with the file, not with the name.
+    // An open handle follows the file after a rename.
     await file.write(1, [text('!')]);
     await file.close();
     const renamed = await disk.open('d/a');
@@ -98,7 +109,7 @@ export function diskContract(
     await disk.syncDirectory('');
   });
 
-  withDisk('open without create leaves an existing file as it is, with create too', async (t, disk) => {
+  withDisk('opening an existing file with create keeps its content', async (t, disk) => {
     const file = await disk.open('a', { create: true });
     await file.write(0, [text('kept')]);
     await file.close();
@@ -111,14 +122,17 @@ export function diskContract(
     t.true((await disk.freeBytes()) > 0);
   });
 
-  withDisk('paths that leave the directory are our mistake', async (t, disk) => {
+  withDisk('a path that leaves the data directory is rejected as a programming error', async (t, disk) => {
     await t.throwsAsync(async () => disk.open('../a', { create: true }), { message: /leaves the data directory/ });
     await t.throwsAsync(async () => disk.open('/a', { create: true }), { message: /leaves the data directory/ });
   });
 
   if (!isDirectory) return;
-  withDisk('the directory is held by one: the second is DISK_LOCKED and told the pid', async (t, disk, { second }) => {
-    await disk.lock();
-    await t.throwsAsync((second ?? disk).lock(), { code: 'DISK_LOCKED', message: /process \d+/ });
-  });
+  withDisk(
+    "a second lock of the directory fails with DISK_LOCKED and names the holder's pid",
+    async (t, disk, { second }) => {
+      await disk.lock();
+      await t.throwsAsync((second ?? disk).lock(), { code: 'DISK_LOCKED', message: /process \d+/ });
+    },
+  );
 }

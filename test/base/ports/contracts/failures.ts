@@ -1,6 +1,6 @@
 /**
- * Holds a real driver and its simulation to the failures that their port declares. A simulated part that cannot fail hides every mistake
- * in the handling of that failure.
+ * Checks that a real driver and its simulation can both produce every failure that their port declares. A simulated
+ * part that cannot fail hides every bug in the handling of that failure.
  */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -12,20 +12,20 @@ export type Provoke = (t: ExecutionContext) => Promise<unknown>;
 
 export type Proof =
   | Provoke
-  /** The machine may lack what it takes. */
+  /** A failure that can be provoked only if the machine has what `needs` names. */
   | { needs: string; isPresent: boolean; provoke: Provoke }
-  /** A test in this file provokes it, with parts that are too costly to start twice. */
+  /** A failure that a test in the file `shownIn` provokes, with components that are too expensive to start twice. */
   | { shownIn: string }
-  /** Nothing provokes it, for this reason. The list of such gaps is in docs/reference/simulation.md. */
+  /** A failure that no test provokes, with the reason. Such gaps are listed in docs/reference/simulation.md. */
   | { gap: string };
 
 export interface PortFailures<Failure extends string> {
   port: string;
-  /** Each is `operation CODE`. */
+  /** The declared failures, each in the form `operation CODE`. */
   failures: readonly Failure[];
   /**
-   * Patterns for the source files of the real driver. Every code in them that matches `codes` must be declared.
-   * A driver that passes on the errors of the system has no codes of its own.
+   * Glob patterns for the real driver's source files. Every code in them that matches `codes` must be declared. The
+   * value 'the system' marks a driver that passes on operating system errors and has no codes of its own.
    */
   sources: readonly string[] | 'the system';
   codes: RegExp;
@@ -66,9 +66,9 @@ export function failuresContract<Failure extends string>(declared: PortFailures<
       if (typeof proof === 'function') test(title, fails(proof));
       else if ('provoke' in proof) needs(proof.needs, proof.isPresent)(title, fails(proof.provoke));
       else if ('shownIn' in proof)
-        test(`${title}, as ${proof.shownIn} expects`, (t) => t.true(read(proof.shownIn).includes(`'${code}'`)));
+        test(`${title}, which is tested in ${proof.shownIn}`, (t) => t.true(read(proof.shownIn).includes(`'${code}'`)));
       else
-        test(`${side} ${port}: the reference says that nothing provokes ${code}`, (t) =>
+        test(`${side} ${port}: docs/reference/simulation.md lists ${code} as a failure that no test provokes`, (t) =>
           t.true(read('docs/reference/simulation.md').includes(`\`${code}\``), proof.gap));
     }
 }

@@ -1,4 +1,7 @@
-/** What the home of a shared volume relies on in its file system, for ext4 through libc and for the simulator's. */
+/**
+ * Contract tests of the file system behavior that a shared volume's file server relies on, for both ext4 through libc
+ * and the simulated file system.
+ */
 import { execFileSync } from 'node:child_process';
 import {
   closeSync,
@@ -27,13 +30,13 @@ import { settle } from '#test/support/virtual.ts';
 
 export interface HomeRig {
   readonly fs: HomeFileSystem;
-  /** Lets time pass until a sync has ended. */
+  /** Lets time pass until the sync has finished. */
   done(sync: Promise<void>): Promise<void>;
   fill(): void;
-  /** No file may be open for writing. */
+  /** Makes the file system read-only. No file may be open for writing. */
   turnReadOnly(): void;
   fail(): void;
-  /** Loses the power, and returns the file system as it is mounted next. */
+  /** Simulates a power loss, and returns the file system after it is mounted again. */
   crash(): HomeFileSystem;
 }
 
@@ -90,7 +93,7 @@ export function realHomeRig(t: ExecutionContext): HomeRig {
       try {
         writeFileSync(join(path, 'filler'), Buffer.alloc(8 * 2 ** 20), { flush: true });
       } catch {
-        // It is full.
+        // The file system is full.
       }
       for (let count = 0; statfsSync(path).ffree > 0; count += 1)
         closeSync(openSync(join(path, `filler-${count}`), 'w'));
@@ -100,7 +103,8 @@ export function realHomeRig(t: ExecutionContext): HomeRig {
     crash() {
       fail();
       unmount();
-      // Programs that other tests have started may still keep the old mount, and its loop device.
+      // Mounts a copy of the image, because processes started by other tests may still hold the old mount and its loop
+      // device.
       copyFileSync(image, `${image}.copy`);
       return mount(`${image}.copy`);
     },
@@ -306,7 +310,7 @@ const CONTRACT: Record<string, (t: ExecutionContext, rig: HomeRig) => void | Pro
 
 export function homeFileSystemContract(): void {
   for (const [title, check] of Object.entries(CONTRACT)) {
-    needs(EXT4.needs, EXT4.isPresent)(`real home file system: ${title}`, (t) => check(t, realHomeRig(t)));
-    test(`simulated home file system: ${title}`, (t) => check(t, simulatedHomeRig()));
+    needs(EXT4.needs, EXT4.isPresent)(`real file system of a shared volume: ${title}`, (t) => check(t, realHomeRig(t)));
+    test(`simulated file system of a shared volume: ${title}`, (t) => check(t, simulatedHomeRig()));
   }
 }

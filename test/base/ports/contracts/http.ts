@@ -1,4 +1,4 @@
-/** What every Http promises. */
+/** Contract tests that every implementation of the Http port must pass. */
 import type { ExecutionContext, TestFn } from 'ava';
 
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -8,7 +8,7 @@ export interface HttpSetup {
   crypto: Crypto;
   server: Http;
   client: Http;
-  /** Where a server on 127.0.0.1 is reached from the client, and the host name in it. */
+  /** The URL at which the client reaches a server on 127.0.0.1. `host` is the host name in that URL. */
   urlOf: (port: number) => string;
   host: string;
   run: <T>(promise: Promise<T>) => Promise<T>;
@@ -17,7 +17,7 @@ export interface HttpSetup {
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
-/** A deadline that no test is about: a busy machine is slow, not wrong. */
+/** A generous timeout that no test is meant to hit, even on a busy machine. */
 const ANSWER_TIMEOUT_MS = 60_000;
 
 export function httpContract(test: TestFn, name: string, make: () => HttpSetup): void {
@@ -56,7 +56,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
         handle,
       }),
     );
-    // Also when an assertion fails: an open server would keep the whole run waiting.
+    // Closes the server even if an assertion fails, because an open server would keep the test run from exiting.
     t.teardown(() => setup.run(server.close(0)));
     const url = setup.urlOf(server.ports[0] ?? 0);
     const fetch = (path: string, options: Partial<HttpFetchOptions> = {}) =>
@@ -73,7 +73,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     return { server, fetch, clients, port: server.ports[0] ?? 0 };
   }
 
-  test(`${name}: a request and its answer, as they were sent`, async (t) => {
+  test(`${name}: a request and its response arrive with method, URL, headers and body unchanged`, async (t) => {
     const setup = make();
     const { server, fetch } = await serving(t, setup, (request, response) => {
       void request.body({ bytesMax: 1000, timeoutMs: ANSWER_TIMEOUT_MS }).then((body) => {
@@ -90,7 +90,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await setup.run(server.close(0));
   });
 
-  test(`${name}: a verified client certificate names the client; another one, or none, names nobody`, async (t) => {
+  test(`${name}: a verified client certificate identifies the client, and an untrusted or missing one leaves it anonymous`, async (t) => {
     const setup = make();
     const { server, fetch, clients } = await serving(t, setup, (request, response) => {
       response.head(200, {});
@@ -102,7 +102,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     const { expiresMs, ...named } = JSON.parse(text((await fetch('/', admin)).body)) as HttpClientIdentity;
     const { fingerprint } = crypto.describeCertificate(admin.certificatePem);
     t.deepEqual(named, { commonName: 'kubernetes-admin', organizations: ['system:masters'], fingerprint });
-    // A simulated one lasts for ever.
+    // A simulated certificate never expires.
     t.true(expiresMs === undefined || expiresMs > Date.now());
     const others = await crypto.createAuthority({ commonName: 'clients', validityDays: 1 });
     const stranger = await leaf(crypto, others, { commonName: 'kubernetes-admin' });
@@ -110,7 +110,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await setup.run(server.close(0));
   });
 
-  test(`${name}: a server takes other certificates while it runs, and cuts clients that nobody trusts any more`, async (t) => {
+  test(`${name}: a running server switches to new certificates, and disconnects clients that are no longer trusted`, async (t) => {
     const setup = make();
     const { crypto, run, client } = setup;
     const gone: string[] = [];
@@ -150,7 +150,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     t.is(text((await fetch('/', { ...asked, ...dora })).body), 'dora');
   });
 
-  test(`${name}: a server of another authority is not trusted; without an authority anyone is`, async (t) => {
+  test(`${name}: the client rejects a server signed by another authority, and accepts any server if no authority is given`, async (t) => {
     const setup = make();
     const { server, fetch } = await serving(t, setup, (_request, response) => {
       response.head(200, {});
@@ -170,7 +170,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await setup.run(server.close(0));
   });
 
-  test(`${name}: bodies above their limit are refused on both sides`, async (t) => {
+  test(`${name}: a request or response body above its limit fails with HTTP_BODY_TOO_LARGE`, async (t) => {
     const setup = make();
     const { server, fetch } = await serving(t, setup, (request, response) => {
       request.body({ bytesMax: 10, timeoutMs: ANSWER_TIMEOUT_MS }).then(
@@ -191,7 +191,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await setup.run(server.close(0));
   });
 
-  test(`${name}: an answer that does not come in time, that breaks off, and nobody there, are told apart`, async (t) => {
+  test(`${name}: a late response fails with HTTP_TIMEOUT, and an aborted response or a closed port with HTTP_UNREACHABLE`, async (t) => {
     const setup = make();
     let gone = 0;
     const { server, fetch } = await serving(t, setup, (request, response) => {
@@ -205,7 +205,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await t.throwsAsync(fetch('/'), { code: 'HTTP_UNREACHABLE' });
   });
 
-  test(`${name}: an answer in parts comes as it is written, and who stops reading is gone for the server`, async (t) => {
+  test(`${name}: a streamed response arrives as it is written, and the server notices when the client cancels`, async (t) => {
     const setup = make();
     let heard: () => void = () => undefined;
     const gone = new Promise<void>((resolve) => (heard = resolve));
@@ -231,7 +231,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await t.throwsAsync(setup.run(setup.client.open(options)), { code: 'HTTP_UNREACHABLE' });
   });
 
-  test(`${name}: an answer in parts that breaks off is told apart from one that ends`, async (t) => {
+  test(`${name}: reading an aborted streamed response fails, and reading a complete one succeeds`, async (t) => {
     const setup = make();
     const { server, port } = await serving(t, setup, (request, response) => {
       response.head(200, {});
@@ -253,7 +253,7 @@ export function httpContract(test: TestFn, name: string, make: () => HttpSetup):
     await setup.run(server.close(0));
   });
 
-  test(`${name}: an address in use is refused by name`, async (t) => {
+  test(`${name}: listening on an address in use fails with HTTP_ADDRESS_IN_USE and names the port`, async (t) => {
     const setup = make();
     const { server, port } = await serving(t, setup, () => undefined);
     const other = await setup.crypto.createAuthority({ commonName: 'x', validityDays: 1 });

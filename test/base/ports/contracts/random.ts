@@ -1,10 +1,10 @@
-/** What every Random promises. */
+/** Contract tests that every implementation of the Random port must pass. */
 import type { TestFn } from 'ava';
 
 import type { Random } from '#src/base/ports/random.ts';
 
 export function randomContract(test: TestFn, name: string, make: () => Random): void {
-  test(`${name}: bytes are a fresh array of the length asked for, and differ`, (t) => {
+  test(`${name}: bytes() returns a new array of the requested length with different content each time`, (t) => {
     const random = make();
     const a = random.bytes(32);
     const b = random.bytes(32);
@@ -13,7 +13,7 @@ export function randomContract(test: TestFn, name: string, make: () => Random): 
     t.is(random.bytes(0).length, 0);
   });
 
-  test(`${name}: below reaches every integer under its bound and none else`, (t) => {
+  test(`${name}: below(n) returns every integer under n and no other`, (t) => {
     const random = make();
     const seen = new Set(Array.from({ length: 400 }, () => random.below(5)));
     t.deepEqual(

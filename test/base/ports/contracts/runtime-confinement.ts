@@ -1,4 +1,7 @@
-/** What every Runtime promises of volumes, users and last words; run on each driver by runtime.test.ts. */
+/**
+ * Contract tests of the Runtime port for volumes, users and termination messages. runtime.test.ts runs them on each
+ * driver.
+ */
 import {
   existsSync,
   mkdirSync,
@@ -45,7 +48,7 @@ export function confinementContract(
   const test = (title: string, body: (t: ExecutionContext, runtime: ContainerEngine) => Promise<void>): void =>
     declare(`runtime (${name}): ${title}`, (t) => body(t, open(t).runtime));
 
-  test('a subPath is made in its volume, as open as the volume is, and never leads out of it', async (t, runtime) => {
+  test("a subPath is created inside its volume with the volume's mode, and cannot lead out of the volume", async (t, runtime) => {
     const spec = sandboxSpec();
     const { hostPath } = await runtime.volumes.makeEmptyDir({ podUid: spec.podUid, name: 'data', medium: '' });
     const mounts = [{ volume: 'data', hostPath, subPath: 'run/app', containerPath: '/app', readOnly: false }];
@@ -69,7 +72,7 @@ export function confinementContract(
     t.false(existsSync(join(outside, 'new')));
   });
 
-  test('hostPath: what may be made is made, and another sort of file is refused', async (t, runtime) => {
+  test('a hostPath is created if its type allows that, and rejected if the existing file has another type', async (t, runtime) => {
     const directory = mkdtempSync(join(tmpdir(), 'kontiki-host-'));
     t.teardown(() => rmSync(directory, { recursive: true }));
     const at = (file: string): string => join(directory, file);
@@ -93,7 +96,7 @@ export function confinementContract(
       await t.throwsAsync(runtime.volumes.openHostPath({ path: at(file), type }), wrong, `${file} as ${type}`);
   });
 
-  test('an emptyDir is measured, and stays as its containers leave it', async (t, runtime) => {
+  test("an emptyDir's size is measured, and its content survives a second makeEmptyDir", async (t, runtime) => {
     const volume = { podUid: sandboxSpec().podUid, name: 'data', medium: '' as const };
     const { hostPath } = await runtime.volumes.makeEmptyDir(volume);
     const before = await runtime.volumes.emptyDirBytes(volume);
@@ -105,7 +108,7 @@ export function confinementContract(
     await runtime.volumes.remove(volume.podUid);
   });
 
-  test('last words: the message file, or the end of the log of one that failed', async (t, runtime) => {
+  test("the termination message comes from the message file, or from the end of a failed container's log", async (t, runtime) => {
     const at = { path: '/dev/termination-log', orLogs: false };
     const file = '${KONTIKI_TERMINATION_MESSAGE:-/dev/termination-log}';
     const messageOf = async (script: string, terminationMessage: typeof at): Promise<string | undefined> => {
@@ -121,17 +124,17 @@ export function confinementContract(
     t.is((await messageOf(long, at))?.length, 4096);
   });
 
-  test('no new privileges: a program of the container can gain nothing', async (t, runtime) => {
+  test("noNewPrivileges sets NoNewPrivs on the container's processes", async (t, runtime) => {
     const said = await outputOf(runtime, { ...shell('grep NoNewPrivs /proc/self/status'), noNewPrivileges: true });
     t.regex(said, /NoNewPrivs:\s+1/);
   });
 
-  test('a stop signal of the Pod is told with the state', async (t, runtime) => {
+  test('inspectContainer reports the stop signal that the Pod specified', async (t, runtime) => {
     const { id } = await run(runtime, { ...shell('sleep 300'), stopSignal: 'SIGUSR1' });
     t.is((await runtime.inspectContainer(id)).stopSignal, 'SIGUSR1');
   });
 
-  test('a hostPort leads into the Pod while it runs', async (t, runtime) => {
+  test('a hostPort forwards to the Pod while its sandbox exists', async (t, runtime) => {
     const port = await freePort();
     const hostPorts = [{ hostIp: '127.0.0.1', hostPort: port, containerPort: port, protocol: 'TCP' as const }];
     const spec = { hostNetwork: false, podIp: '127.9.8.7', hostPorts };
@@ -141,13 +144,13 @@ export function confinementContract(
     ];
     const { sandboxId } = await run(runtime, { env }, spec);
     if (name !== 'process') {
-      // The Pod's network is the data plane's to connect: here it is enough that somebody listens.
+      // Connecting the Pod's network is the data plane's job, so this only checks that the port is bound.
       t.true(await isTaken(port));
     } else t.regex(await get(runtime, sandboxId, port), /hello from/);
     const second = await runtime.runSandbox(sandboxSpec({ ...spec, podIp: '127.9.8.8' }));
     t.regex(second.notes?.[0] ?? '', new RegExp(`hostPort ${port}/TCP cannot be opened: .*EADDRINUSE`));
     await runtime.removeSandbox(sandboxId);
-    // The other node's look, or this one's next, takes the port over.
+    // The second sandbox takes over the port the next time its node lists the sandboxes.
     await runtime.listSandboxes();
     t.true(await isTaken(port));
     await runtime.removeSandbox(second.id);
@@ -156,7 +159,7 @@ export function confinementContract(
 
   if (!isRoot) return;
 
-  test('users and groups are those of the Pod, for exec too', async (t, runtime) => {
+  test("a container and its exec commands run with the Pod's user and groups", async (t, runtime) => {
     const who = { user: { uid: 1234, gid: 2345 }, supplementalGroups: [3456, 4567] };
     const { id } = await run(runtime, { ...shell('id -u; id -g; id -G; sleep 300'), ...who });
     const command = ['/bin/sh', '-c', 'id -u; id -g; id -G'];
@@ -164,7 +167,7 @@ export function confinementContract(
     t.is((await textOf(session.output)).stdout, '1234\n2345\n2345 3456 4567\n');
   });
 
-  test('fsGroup owns the volumes of its Pod', async (t, runtime) => {
+  test("fsGroup becomes the group of the Pod's volumes", async (t, runtime) => {
     const podUid = sandboxSpec().podUid;
     const { hostPath } = await runtime.volumes.makeEmptyDir({ podUid, name: 'data', medium: '', fsGroup: 4321 });
     t.like(statSync(hostPath), { gid: 4321 });
@@ -176,21 +179,21 @@ export function confinementContract(
     await runtime.volumes.remove(podUid);
   });
 
-  test('the file of its log is told', async (t, runtime) => {
+  test("inspectContainer reports the path of the container's log file", async (t, runtime) => {
     const { id } = await run(runtime, shell('echo said'));
     await ended(runtime, id);
     t.regex(readFileSync((await runtime.inspectContainer(id)).logPath ?? '', 'utf8'), /said/);
   });
 
   if (name !== 'process')
-    test('a device of the machine is in the container, under the name that it is to have', async (t, runtime) => {
+    test('a host device appears in the container at the requested path', async (t, runtime) => {
       const devices = [{ hostPath: '/dev/zero', containerPath: '/dev/gpu0', permissions: 'rw' }];
       const command = 'head -c 3 /dev/gpu0 | wc -c';
       const said = await outputOf(runtime, { ...shell(command), devices, annotations: { 'vendor.example/a': 'b' } });
       t.is(said, '3\n');
     });
 
-  test('dropped capabilities are gone', async (t, runtime) => {
+  test('a container has only the added capabilities after dropping ALL', async (t, runtime) => {
     const capabilities = { add: ['NET_BIND_SERVICE'], drop: ['ALL'] };
     const said = await outputOf(runtime, { ...shell('grep CapEff /proc/self/status'), capabilities });
     t.regex(said, /CapEff:\s+0000000000000400/);

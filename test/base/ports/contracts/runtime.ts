@@ -1,4 +1,4 @@
-/** What every Runtime promises; run on each driver by runtime.test.ts. */
+/** Contract tests that every implementation of the Runtime port must pass. runtime.test.ts runs them on each driver. */
 import { execFile } from 'node:child_process';
 import { createServer } from 'node:net';
 import { promisify } from 'node:util';
@@ -16,13 +16,13 @@ export interface RuntimeHarness {
   runtime: ContainerEngine;
   /** Another instance on the same data, as after kill -9 of the node. */
   again(): ContainerEngine;
-  /** Its Pods' ports are not those of this machine. */
+  /** True if Pods have their own networks, so that their ports are not this machine's ports. */
   hasNetworks?: boolean;
 }
 
 export type Declare = (title: string, body: (t: ExecutionContext) => Promise<void>) => void;
 
-/** Ask until it is so; real engines have no virtual clock. */
+/** Polls until the callback returns a value, because real engines have no virtual clock. */
 export async function until<T>(what: string, look: () => Promise<T | undefined | false>): Promise<T> {
   for (const end = Date.now() + WAIT_MS; Date.now() < end;) {
     const found = await look();
@@ -72,7 +72,7 @@ export async function textOf(output: OutputStream): Promise<{ stdout: string; st
   return said;
 }
 
-/** Of a Pod that is one container: to itself, so that its program runs. */
+/** Gives a single-container Pod a default route over loopback, so that its program starts. */
 export async function connectByRoute(netnsPath: string): Promise<void> {
   const script = 'ip link set lo up && ip route add default dev lo';
   await promisify(execFile)('nsenter', [`--net=${netnsPath}`, 'sh', '-c', script]);
@@ -124,7 +124,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
   const test = (title: string, body: (t: ExecutionContext, harness: RuntimeHarness) => Promise<void>): void =>
     declare(`runtime (${name}): ${title}`, (t) => body(t, open(t)));
 
-  test('a sandbox is ready with its labels, stops once, and goes', async (t, { runtime }) => {
+  test('a sandbox starts ready with its labels, can be stopped twice, and can be removed', async (t, { runtime }) => {
     const spec = sandboxSpec();
     const made = await runtime.runSandbox(spec);
     t.like(made, { podUid: spec.podUid, attempt: 0, state: 'ready', labels: podLabels });
@@ -137,7 +137,9 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.deepEqual(await runtime.listSandboxes(), []);
   });
 
-  test('exit codes: 0 is Completed, another is Error, and an event tells', async (t, { runtime }) => {
+  test('exit code 0 is reported as Completed and any other as Error, and an event is emitted', async (t, {
+    runtime,
+  }) => {
     const events: string[] = [];
     const off = runtime.onEvent((event) => void events.push(`${event.type} ${event.containerId ?? ''}`));
     const { id, sandboxId } = await run(runtime, shell('exit 0'));
@@ -154,7 +156,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     off();
   });
 
-  test('signals reach the process: TERM may be handled, KILL ends it with 137', async (t, { runtime }) => {
+  test('a container can handle SIGTERM, and SIGKILL ends it with exit code 137', async (t, { runtime }) => {
     const trap = 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done';
     const { id, sandboxId } = await run(runtime, shell(trap));
     await until('ready', async () => (await textOf(await runtime.logs(id, logOptions()))).stdout.includes('ready'));
@@ -168,7 +170,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     await t.throwsAsync(runtime.signalContainer('no-such-container', 'SIGTERM'), { code: 'RUNTIME_NOT_FOUND' });
   });
 
-  test('logs: both streams, tail, since, limit, timestamps, and following to the end', async (t, { runtime }) => {
+  test('logs return both streams and support tail, since, limit, timestamps and follow', async (t, { runtime }) => {
     const { id } = await run(runtime, shell('echo one; echo two; echo wrong >&2; sleep 0.3; echo three'));
     const followed = textOf(await runtime.logs(id, logOptions({ follow: true })));
     t.deepEqual(await followed, { stdout: 'one\ntwo\nthree\n', stderr: 'wrong\n' });
@@ -177,14 +179,14 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
       (await textOf(await runtime.logs(id, logOptions(over)))).stdout;
     t.is(await read({ tailLines: 1 }), 'three\n');
     t.is(await read({ tailLines: 0 }), '');
-    // Which stream comes first is not promised: two pipes.
+    // The order of the two streams is not guaranteed, because they are separate pipes.
     const limited = await textOf(await runtime.logs(id, logOptions({ limitBytes: 5 })));
     t.is(`${limited.stdout}${limited.stderr}`.length, 5);
     t.is(await read({ sinceMs: Date.now() + 60_000 }), '');
     t.regex(await read({ tailLines: 1, timestamps: true }), /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z three\n$/);
   });
 
-  test('logs: a follower that is cancelled stops, the container goes on', async (t, { runtime }) => {
+  test('cancelling a log follower stops the stream and leaves the container running', async (t, { runtime }) => {
     const { id } = await run(runtime, shell('while :; do echo tick; sleep 0.05; done'));
     const stream = await runtime.logs(id, logOptions({ follow: true }));
     let seen = 0;
@@ -196,7 +198,9 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.is((await runtime.inspectContainer(id)).state, 'running');
   });
 
-  test('exec: output, input, environment and exit code; cancel ends the process', async (t, { runtime }) => {
+  test('exec supports output, input, environment and exit code, and cancelling kills the process', async (t, {
+    runtime,
+  }) => {
     const { id } = await run(runtime, { ...shell('sleep 300'), env: [{ name: 'COLOUR', value: 'green' }] });
     const said = await runtime.exec(id, {
       command: ['/bin/sh', '-c', 'echo $COLOUR; echo oops >&2; exit 4'],
@@ -219,7 +223,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.deepEqual(await endless.exited, { exitCode: 137 });
   });
 
-  test('exec with a time limit: a late command is killed, and one that cannot start is told from one that fails', async (t, {
+  test('exec with a timeout kills a late command, and distinguishes a start failure from a non-zero exit', async (t, {
     runtime,
   }) => {
     const { id: containerId } = await run(runtime, shell('sleep 300'));
@@ -231,7 +235,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
       isLate: false,
     });
     await t.throwsAsync(within(WAIT_MS, 'absent'), { code: 'RUNTIME_START_FAILED', message: /absent/ });
-    // The command becomes another program, so it cannot be found by its words.
+    // The shell replaces itself with another program, so the process cannot be found by its original command line.
     const seconds = `301.${process.pid}`;
     t.like(await within(2000, '/bin/sh', '-c', `exec sleep ${seconds}`), { isLate: true });
     const look = `cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\\0' ' '`;
@@ -241,7 +245,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     );
   });
 
-  test('volumes: files are seen, and replaced all at once in a running container', async (t, { runtime }) => {
+  test("a running container sees a volume's files, and an update replaces them atomically", async (t, { runtime }) => {
     const spec = sandboxSpec();
     const files = (text: string): Record<string, { content: Uint8Array; mode: number }> => ({
       key: { content: new TextEncoder().encode(text), mode: 0o644 },
@@ -271,7 +275,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     );
   });
 
-  test('another instance adopts what runs: same ids, same pid, its logs and its end', async (t, harness) => {
+  test('a new runtime instance adopts a running container with the same ids, pid, logs and exit status', async (t, harness) => {
     const { id, sandboxId, spec } = await run(harness.runtime, shell('echo here; sleep 300'));
     const before = await harness.runtime.inspectContainer(id);
     const adopted = harness.again();
@@ -284,7 +288,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.like(await ended(harness.runtime, id), { state: 'exited', exitCode: 137 });
   });
 
-  test('usage: processor time grows with the work of its children, too; what has ended is left out', async (t, {
+  test("usage includes the CPU time of a container's child processes, and omits exited containers", async (t, {
     runtime,
   }) => {
     const busy = await run(runtime, shell('(while :; do :; done) & wait'));
@@ -306,7 +310,9 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.deepEqual(await runtime.usage([busy.id]), []);
   });
 
-  test('removing a running container ends it; then it is not known', async (t, { runtime }) => {
+  test('removing a running container kills it, and inspecting it then fails with RUNTIME_NOT_FOUND', async (t, {
+    runtime,
+  }) => {
     const { id } = await run(runtime, shell('sleep 300'));
     await runtime.removeContainer(id);
     await runtime.removeContainer(id);
@@ -314,7 +320,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.deepEqual(await runtime.listContainers(), []);
   });
 
-  test('stopping a sandbox ends what runs in it', async (t, { runtime }) => {
+  test('stopping a sandbox kills its containers', async (t, { runtime }) => {
     const { id, sandboxId } = await run(runtime, shell('sleep 300'));
     await runtime.stopSandbox(sandboxId);
     t.is((await ended(runtime, id)).exitCode, 137);
@@ -328,7 +334,10 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
     t.like(await runtime.inspectContainer(id), { state: 'exited', exitCode: 128, reason: 'StartError' });
   });
 
-  test('kontiki/demo needs no registry and answers with its Pod and its node', async (t, { runtime, hasNetworks }) => {
+  test('the kontiki/demo image runs without a registry, and responds with its Pod and node names', async (t, {
+    runtime,
+    hasNetworks,
+  }) => {
     const port = await freePort();
     const { sandboxId, spec } = await run(runtime, { env: [{ name: 'PORT', value: String(port) }] });
     t.regex(await get(runtime, sandboxId, port), new RegExp(`hello from ${spec.podName} on ${NODE}, request 1`));

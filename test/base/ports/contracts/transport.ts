@@ -1,4 +1,4 @@
-/** What every Transport promises. */
+/** Contract tests that every implementation of the Transport port must pass. */
 import type { ExecutionContext, TestFn } from 'ava';
 
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -6,12 +6,12 @@ import type { Link, LinkIdentity, LinkKind, Transport } from '#src/base/ports/tr
 
 export interface TransportSetup {
   crypto: Crypto;
-  /** Of the side that listens, and of the one that connects. */
+  /** The transport of the listening side. `client` is that of the connecting side. */
   server: Transport;
   client: Transport;
-  /** Where a listener on 127.0.0.1 is reached from the client. */
+  /** The address at which the client reaches a listener on 127.0.0.1. */
   addressOf: (port: number) => string;
-  /** Drive the world until the promise settles. */
+  /** Lets time pass until the promise settles. */
   run: <T>(promise: Promise<T>) => Promise<T>;
 }
 
@@ -49,7 +49,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
         accept: (link, got) => accepted.resolve({ link, kind: got }),
       }),
     );
-    // Also when an assertion fails: an open listener would keep the whole run waiting.
+    // Closes the listener even if an assertion fails, because an open listener would keep the test run from exiting.
     t.teardown(() => run(listener.close()));
     const address = addressOf(listener.port);
     const options = { address, kind, identity: b, expectedCommonName: 'a', frameBytesMax, timeoutMs: 60_000 };
@@ -58,7 +58,9 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     return { near, far: far.link, kind: far.kind, listener, options, authority };
   }
 
-  /** The next frames at a link, copied, for bytes are valid only during the call. */
+  /**
+   * Collects the next `count` frames of a link. They are copied because the bytes are valid only during the callback.
+   */
   function frames(link: Link, count: number): Promise<Uint8Array[]> {
     const got: Uint8Array[] = [];
     return new Promise((resolve) =>
@@ -71,7 +73,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
 
   const closed = (link: Link): Promise<string> => new Promise((resolve) => link.onClose(resolve));
 
-  test(`${name}: both ends know each other by their certificates, and the kind of the link`, async (t) => {
+  test(`${name}: both ends of a link identify each other by certificate, and the listener learns the link's kind`, async (t) => {
     const setup = make();
     const { near, far, kind, listener } = await pair(t, setup, 'bulk');
     t.is(near.peer.commonName, 'a');
@@ -81,7 +83,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await setup.run(listener.close());
   });
 
-  test(`${name}: frames arrive whole and in order, both ways, also those sent before a handler was set`, async (t) => {
+  test(`${name}: frames arrive intact and in order in both directions, including those sent before a handler was set`, async (t) => {
     const setup = make();
     const { near, far, listener } = await pair(t, setup);
     const sizes = [1, 70_000, 0, 300, 1_000_000];
@@ -98,7 +100,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await setup.run(listener.close());
   });
 
-  test(`${name}: what the sender does with its buffer after the call changes nothing`, async (t) => {
+  test(`${name}: changing a buffer after send() does not change the frame that arrives`, async (t) => {
     const setup = make();
     const { near, far, listener } = await pair(t, setup);
     const sizes = [20, 300, 40_000, 1_000_000];
@@ -113,7 +115,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await setup.run(listener.close());
   });
 
-  test(`${name}: closing is seen at both ends, with the reason, after what was sent before`, async (t) => {
+  test(`${name}: both ends see a close with its reason, after the frames sent before it`, async (t) => {
     const setup = make();
     const { near, far, listener } = await pair(t, setup);
     const arrived = frames(far, 1);
@@ -127,7 +129,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await setup.run(listener.close());
   });
 
-  test(`${name}: closing the listener closes what it accepted`, async (t) => {
+  test(`${name}: closing a listener closes the links that it accepted`, async (t) => {
     const setup = make();
     const { near, listener, options } = await pair(t, setup);
     const gone = closed(near);
@@ -136,7 +138,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await t.throwsAsync(setup.run(setup.client.connect(options)), { code: 'NETWORK_UNREACHABLE' });
   });
 
-  test(`${name}: an address in use is refused by name`, async (t) => {
+  test(`${name}: listening on an address in use fails with an error that names the address`, async (t) => {
     const setup = make();
     const { near, listener, options } = await pair(t, setup);
     const again = setup.server.listen({
@@ -154,7 +156,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await setup.run(listener.close());
   });
 
-  test(`${name}: other certificates count from the next link on, and open links go on`, async (t) => {
+  test(`${name}: renewed certificates apply to new links, and open links keep working`, async (t) => {
     const setup = make();
     const { crypto, run, client } = setup;
     const { near, far, listener, options } = await pair(t, setup);
@@ -168,7 +170,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     link.close('done');
   });
 
-  test(`${name}: certificates of another authority and unexpected names are refused`, async (t) => {
+  test(`${name}: a link is rejected if a certificate comes from another authority or has an unexpected name`, async (t) => {
     const setup = make();
     const { near, listener, options, authority } = await pair(t, setup);
     const { crypto, client, run } = setup;
@@ -180,7 +182,8 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     await t.throwsAsync(run(client.connect({ ...options, identity: stranger })), { code: 'NETWORK_CERTIFICATE' });
     const wrong = { ...options, expectedCommonName: 'c' };
     await t.throwsAsync(run(client.connect(wrong)), { code: 'NETWORK_CERTIFICATE', message: /'a', not 'c'/ });
-    // Only the listener can notice: this client trusts the server, and shows what the server does not trust.
+    // Only the listener can detect this case: the client trusts the server, but presents a certificate that the server
+    // does not trust.
     const half = { ...stranger, authorityPem: authority.certificatePem };
     const link = await run(client.connect({ ...options, identity: half })).catch((error: unknown) => error as Error);
     t.true(link instanceof Error, 'the link was opened');

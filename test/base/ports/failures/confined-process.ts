@@ -1,6 +1,6 @@
 /**
- * A program that tries what fails only without privileges, and prints the fault codes. confined.ts starts it as root in a network
- * namespace of its own, whose loopback device has no address.
+ * A program that attempts the operations that fail only without privileges, and prints the fault codes. confined.ts
+ * starts it as root in its own network namespace, whose loopback device has no address.
  */
 import { isFault } from '#src/base/fault.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';

@@ -1,4 +1,7 @@
-/** Proofs of the failures that only a process without privileges meets (confined-process.ts). One process serves them all. */
+/**
+ * Provokes the failures that only an unprivileged process can hit (confined-process.ts). One process runs all of the
+ * attempts.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -21,7 +21,7 @@ import {
 } from '../contracts/home-file-system.ts';
 
 type Failure = (typeof HOME_FILE_SYSTEM_FAILURES)[number];
-/** The root has the file `a` with some data, which is open as `file`. */
+/** The steps that provoke a failure. The root directory has a file `a` with some data, which is open as `file`. */
 type Act = (rig: HomeRig, file: number) => unknown;
 
 const full =

@@ -37,7 +37,7 @@ const fetching =
     return machine.run(machine.http.fetch({ ...request, ...(await options(machine)) }));
   };
 
-/** The server reads a body whose client has announced twice as much as it sends. */
+/** Makes the server read a body whose client declared twice as many bytes as it sends. */
 const reading =
   (make: () => Machine, limits: { bytesMax: number; timeoutMs: number }, { isCut = false } = {}): Provoke =>
   async (t) => {
@@ -46,7 +46,7 @@ const reading =
     const { request } = await serve(t, machine, (incoming, response) => {
       read.resolve(incoming.body(limits));
       if (!isCut) return;
-      // The client cancels when it has the head of the answer.
+      // The client cancels as soon as it has the response headers.
       response.head(200, {});
       response.write(BODY);
     });
@@ -54,11 +54,11 @@ const reading =
     const body = (async function* () {
       yield BODY;
       // The real client would fail a request that ends before its announced length.
-      if (make === realMachine) await read.promise.catch(() => undefined); // Returned below.
+      if (make === realMachine) await read.promise.catch(() => undefined); // The error is returned below.
     })();
     machine.http.open({ ...request, headers, body }).then(
       (opened) => opened.cancel(),
-      () => undefined, // The server's side is under test.
+      () => undefined, // The client's error is ignored, because the server side is under test.
     );
     return machine.run(read.promise);
   };

@@ -1,4 +1,7 @@
-/** The ports of this machine and of a simulated one in one shape, so that the same steps provoke a failure on both. */
+/**
+ * Gives the real machine's ports and a simulated machine's ports one interface, so that the same steps provoke a
+ * failure on both.
+ */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Datagrams } from '#src/base/ports/datagrams.ts';
@@ -19,7 +22,7 @@ import { createSimNetwork, type SimNetwork } from '#src/lab/sim/transport.ts';
 import { settle } from '#test/support/virtual.ts';
 
 export const HOST = '127.0.0.1';
-/** A deadline that no test is about: a busy machine is slow, not wrong. */
+/** A generous timeout that no test is meant to hit, even on a busy machine. */
 export const PATIENCE_MS = 60_000;
 export const SHORT_MS = 50;
 
@@ -60,7 +63,7 @@ export function simulatedMachine(bindError?: BindError): Machine & { network: Si
   };
 }
 
-/** Returns a function that issues identities of one new authority. */
+/** Creates an authority and returns a function that issues identities signed by it. */
 export async function issuer(crypto: Crypto): Promise<(commonName: string) => Promise<LinkIdentity>> {
   const authority = await crypto.createAuthority({ commonName: 'test', validityDays: 1 });
   return async (commonName) => {

@@ -1,4 +1,7 @@
-/** Provokes the failures of the port Peers: on the wire over TLS, and on the plain network that replaces it in the consensus tier. */
+/**
+ * Provokes the failures of the Peers port, both over real TLS links and on the plain network that replaces them in
+ * consensus simulations.
+ */
 import type { ExecutionContext } from 'ava';
 import { pause } from '#src/base/loop.ts';
 import { PEER_FAILURES, type ByteStream, type Peers } from '#src/base/ports/peers.ts';
@@ -19,9 +22,9 @@ import { HOST, issuer, PATIENCE_MS, realMachine, SHORT_MS } from './machines.ts'
 interface Pair {
   a: Peers;
   b: Peers;
-  /** The process of b ends. */
+  /** Kills the process of peer b. */
   kill: () => void;
-  /** Makes this call until the wire is overloaded. */
+  /** Repeats the call until the link is overloaded. */
   flood: (call: () => Promise<unknown>, limit: number) => Promise<unknown>;
 }
 type On = (act: (pair: Pair) => Promise<unknown>) => Provoke;
@@ -74,7 +77,7 @@ const simulated: On = (act) => () => {
   return settle(world, act({ a, b, kill: () => network.leave('b', 'process'), flood }));
 };
 
-/** Opens a stream that b accepts. b then leaves its end to `then`. */
+/** Opens a stream to peer b, which accepts it and passes its end to `then`. */
 function accepted({ a, b }: Pair, then: (stream: ByteStream) => void): Promise<ByteStream> {
   b.onStream('method', async (_from, _header, stream) => then(stream));
   return a.openStream('b', 'method', null);
@@ -131,7 +134,7 @@ export const peerFailures: PortFailures<(typeof PEER_FAILURES)[number]> = {
   sources: ['wire', 'links', 'peer-link', 'calls', 'answers', 'bulk-link', 'byte-stream'].map(
     (name) => `src/consensus/wire/${name}.ts`,
   ),
-  // These two end a link, and reach a caller as WIRE_LOST.
+  // WIRE_FRAME and WIRE_CLOSED are excluded because they close a link, and callers see them as WIRE_LOST.
   codes: /^WIRE_(?!FRAME|CLOSED)/,
   real: {
     ...onAny(real),

@@ -16,7 +16,7 @@ async function listen(t: ExecutionContext, { crypto, transport }: Machine, port 
   return listener;
 }
 
-/** The caller's certificate is of an authority of its own. */
+/** Connects with a certificate from a new, unrelated authority. */
 async function connect({ crypto, transport, run }: Machine, port: number, timeoutMs = PATIENCE_MS): Promise<unknown> {
   const identity = await newIdentity(crypto);
   return run(transport.connect({ address: `${HOST}:${port}`, kind: 'peer', identity, frameBytesMax, timeoutMs }));
@@ -33,10 +33,10 @@ const onAny = (make: () => Machine) => ({
   },
 });
 
-/** A server that accepts connections, and then says nothing or resets them. */
+/** Starts a TCP server that accepts connections, and then either never responds or resets them. */
 export async function tcpServer(t: ExecutionContext, behaviour: 'silent' | 'resets'): Promise<number> {
   const server = createServer((socket) => {
-    socket.on('error', () => undefined); // The caller gives up.
+    socket.on('error', () => undefined); // Errors are expected, because the client gives up.
     if (behaviour === 'resets') socket.resetAndDestroy();
     else socket.resume();
   }).listen(0, HOST);

@@ -19,7 +19,7 @@ const opened =
     }
   };
 
-/** The folder has the empty `file`, and `folder/file`. */
+/** Runs the work in a folder that contains an empty `file` and `folder/file`. */
 const prepared =
   (work: DiskWork): DiskWork =>
   async (disk, root) => {
