@@ -1,4 +1,7 @@
-/** The machines of agents-run.ts: network namespaces at one bridge, each with one node, and what their processes cost. */
+/**
+ * The simulated machines of agents-run.ts, which are network namespaces on one bridge with one node each, and the CPU
+ * and memory use of their processes.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -7,11 +10,11 @@ import { promisify } from 'node:util';
 import { stringify } from 'yaml';
 import { cpuOf, processesOf, sharedMemoryOf } from './processes.ts';
 
-/** In the range for benchmarks (RFC 2544). */
+/** The bridge's address, from the range reserved for benchmarks (RFC 2544). */
 const BRIDGE_IP = '198.18.255.254';
-/** A node writes to these folders of its machine. */
+/** A shell script that gives a machine private copies of the folders that a node writes to. */
 const OWN_FOLDERS = 'for folder in /run /var/lib /var/log; do mount -t tmpfs tmpfs $folder || exit; done; exec "$@"';
-/** Real servers have processors of their own, and do not wait behind hundreds of agents. */
+/** The nice value of agents. Real servers have their own CPUs and would not wait behind hundreds of agents. */
 const AGENT_NICENESS = 10;
 
 async function ip(lines: string[], ...flags: string[]): Promise<void> {
@@ -42,7 +45,7 @@ export class Machine {
     return this.#node?.pid ?? 0;
   }
 
-  /** Connects the machine and writes the settings of its node. All times are the defaults. */
+  /** Connects the machine to the bridge and writes its node's settings. All timeouts keep their defaults. */
   async prepare(joining?: { server: string; token: string }): Promise<void> {
     const { name, ip: host } = this;
     const link = `link add ${name} type veth peer name eth0 netns ${name}`;
@@ -77,7 +80,7 @@ export class Machine {
     if (node?.kill('SIGKILL')) await once(node, 'exit');
   }
 
-  /** Throws if its node has ended by itself. */
+  /** Throws if the machine's node has exited unexpectedly. */
   checkAlive(): void {
     const ended = this.#node?.exitCode ?? this.#node?.signalCode ?? undefined;
     if (ended !== undefined) throw new Error(`${this.name} ended with ${ended}:\n${this.logTail()}`);
@@ -90,18 +93,18 @@ export class Machine {
   /** The number of routes to the Pods of other machines. */
   routes(): number {
     const table = readFileSync(`/proc/${this.pid}/net/route`, 'utf8');
-    // Those with a gateway (flags 0003), but for the default route.
+    // Counts the routes with a gateway (flags 0003), except the default route.
     return table.split('\n').filter((line) => /^eth0\t(?!0{8})\w+\t\w+\t0003\t/.test(line)).length;
   }
 }
 
-/** The processes of each machine: its node, and all that descend from it, such as the shims of Pods. */
+/** Returns the pids on these machines: each node and all of its descendants, such as the Pods' shims. */
 function processesOn(machines: readonly Machine[]): number[] {
   const children = Map.groupBy(processesOf(), (pid) => {
     try {
       return Number(/\) \S (\d+)/.exec(readFileSync(`/proc/${pid}/stat`, 'utf8'))?.[1]);
     } catch {
-      return 0; // It has ended.
+      return 0; // The process has exited.
     }
   });
   const family = (pid: number): number[] => [pid, ...(children.get(pid) ?? []).flatMap(family)];
@@ -112,6 +115,6 @@ function processesOn(machines: readonly Machine[]): number[] {
 export const meanCpuSeconds = (machines: readonly Machine[]): number =>
   cpuOf(processesOn(machines)) / Math.max(1, machines.length);
 
-/** Their mean memory in MB. Pages that processes share, such as the program's, are divided among them. */
+/** The mean memory of these machines in MB. Shared pages, such as the program's, are divided among the processes. */
 export const meanMemoryMb = (machines: readonly Machine[]): number =>
   sharedMemoryOf(processesOn(machines)) / machines.length;

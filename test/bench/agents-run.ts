@@ -1,4 +1,7 @@
-/** The part of agents.ts that has a machine of its own: agents-run.ts OPTIONS-AS-JSON DIRECTORY. */
+/**
+ * The part of the agents benchmark (agents.ts) that runs in its own namespaces. Usage: agents-run.ts OPTIONS-AS-JSON
+ * DIRECTORY.
+ */
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
@@ -21,20 +24,20 @@ import { Machine, makeBridge, meanCpuSeconds, meanMemoryMb } from './agents-mach
 import { row, titles } from './load.ts';
 import { sharedMemoryOf } from './processes.ts';
 
-/** Agents that are starting at the same time. */
+/** The number of agents that start at the same time. */
 const JOINS_AT_ONCE = 12;
-/** The memory that stays free for the rest of the machine, and what a Pod with its shim will take. */
+/** The memory to keep free for the rest of the machine. `POD_MB` is the expected use of a Pod with its shim. */
 const RESERVE_MB = 2048;
 const POD_MB = 12;
 const STEP_MS_MAX = 300_000;
-/** From the restart to the verdict: longer than the grace time of 40 s. */
+/** How long after the restart the result is checked. It is longer than the node grace period of 40 s. */
 const VERDICT_MS = 45_000;
 
 const [, , given = '', directory = ''] = process.argv;
 const { count, file, joinSeconds = Infinity } = JSON.parse(given) as AgentsOptions & { file: string };
 process.env['KONTIKI_PROGRAM'] = join(directory, 'program');
 process.stdin.on('end', () => process.exit(1)).resume();
-// Should memory run out all the same, the kernel ends the processes of this benchmark first.
+// If memory runs out anyway, the kernel kills this benchmark's processes first.
 writeFileSync('/proc/self/oom_score_adj', '1000');
 
 const servers = [1, 2, 3].map((number) => new Machine(directory, 'server', number));
@@ -50,7 +53,10 @@ function requireMemory(neededMb: number): void {
     );
 }
 
-/** Polls until `look` returns true. A failure of `look` is tried again; a node that has ended or a lack of memory is not. */
+/**
+ * Polls until the callback returns true. An error in the callback is retried, but an exited node or a lack of memory
+ * aborts the wait.
+ */
 async function until(what: string, pauseMs: number, look: () => Promise<boolean> | boolean): Promise<void> {
   let failure = '';
   for (const endMs = Date.now() + STEP_MS_MAX; Date.now() < endMs; await sleep(pauseMs)) {
@@ -90,7 +96,7 @@ const replicaOf = async (server: Machine) => (await call<NodeStatus>(server, '/c
 const statusOf = ({ data }: Machine): AgentStatus =>
   JSON.parse(readFileSync(join(data, AGENT_STATUS), 'utf8')) as AgentStatus;
 
-/** Runs a step, and shows how long it took and the processor time of an agent meanwhile. */
+/** Runs a step, and prints its duration and the CPU time that an agent used during it. */
 async function step(what: string, work: () => Promise<void>): Promise<void> {
   const beganMs = performance.now();
   const cpuBefore = meanCpuSeconds(agents);
@@ -129,13 +135,16 @@ async function joinAgents(joining: { server: string; token: string }): Promise<v
     await joinNext();
     await joinRest();
   };
-  // The first one leaves its compiled code to the others.
+  // The first agent joins alone, so that the others can use its compile cache.
   await joinNext();
   await Promise.all(Array.from({ length: JOINS_AT_ONCE }, joinRest));
   await until('every agent has its routes', 2000, () => agents.every((agent) => agent.routes() === agents.length + 2));
 }
 
-/** One Pod on each agent. They tolerate nothing, so they would move as soon as their node is given up. */
+/**
+ * Starts one Pod on each agent. The Pods have no tolerations, so they would move as soon as their node is marked
+ * unreachable.
+ */
 async function runPods(): Promise<void> {
   const labels = { app: 'sleep' };
   const onAgent = { key: 'node-role.kubernetes.io/control-plane', operator: 'DoesNotExist' };
@@ -174,7 +183,7 @@ async function untilRenewed(sinceMs: number, at: Machine): Promise<void> {
   });
 }
 
-/** For each Pod a text that changes when it is replaced or restarted, or was not ready for a moment. */
+/** Returns one string per Pod that changes if the Pod is replaced, restarted or briefly unready. */
 const podMarks = async (): Promise<string[]> =>
   (await list<Pod>('/api/v1/namespaces/default/pods')).map(({ metadata, spec, status }) => {
     const { containerID, restartCount } = status?.containerStatuses?.[0] ?? {};
@@ -182,7 +191,10 @@ const podMarks = async (): Promise<string[]> =>
     return [metadata.uid, metadata.deletionTimestamp, spec?.nodeName, containerID, restartCount, since].join();
   });
 
-/** The nodes that were not ready at any time since their start. An Event can be dropped, and a time of transition cannot. */
+/**
+ * Returns the nodes that were NotReady at any time since they started. It also checks lastTransitionTime, because
+ * Events can be dropped.
+ */
 async function notReadyNodes(faultMs: number): Promise<string[]> {
   const events = await list<Event>('/api/v1/events?fieldSelector=reason=NodeNotReady');
   const changed = (await list<Node>('/api/v1/nodes')).filter(({ status }) => {
@@ -196,7 +208,7 @@ async function notReadyNodes(faultMs: number): Promise<string[]> {
   return [...new Set(names)].map(String);
 }
 
-/** Shows the cost of the nodes while nothing happens. */
+/** Prints the resource use of the nodes while the cluster is idle. */
 async function measureIdle(forMs: number): Promise<void> {
   const groups = [agents, ...servers.map((server) => [server])];
   const before = groups.map(meanCpuSeconds);

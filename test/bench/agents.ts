@@ -1,6 +1,7 @@
 /**
- * Real agents: so many processes of the built file, each in a network namespace and with a Pod, beside three servers. The leader is
- * killed, then all servers are; no Pod may move and no node may become NotReady. This file checks that the machine can hold them.
+ * A benchmark with real agents: many processes of the built executable, each with its own network namespace and one
+ * Pod, plus three servers. The leader is killed, and then all servers. No Pod may move and no node may become NotReady.
+ * This file checks that the machine has enough capacity.
  * Read next: agents-run.ts (the steps), agents-machines.ts (the namespaces and processes).
  */
 import { existsSync, readFileSync } from 'node:fs';
@@ -11,19 +12,19 @@ import { runOnOwnMachine, whyNoMachine } from './own-machine.ts';
 
 const BUILT = fileURLToPath(new URL(`../../build/kontiki-linux-${process.arch}`, import.meta.url));
 const RUN = fileURLToPath(new URL('./agents-run.ts', import.meta.url));
-/** The default Pod range has 256 parts, and the servers take three. */
+/** The default Pod range has 256 node subnets, and the servers use three. */
 const AGENTS_MAX = 253;
 /** An idle agent takes over 1 % of a core, and more while others join. With 55 on two cores, links began to time out. */
 const AGENTS_PER_CORE = 20;
-/** Limits that all namespaces of a machine share, and what each agent takes of them. */
+/** Kernel limits that all namespaces of a machine share, and how much of each one agent uses. */
 const SHARED_LIMITS = { 'net.ipv4.neigh.default.gc_thresh3': 12, 'fs.inotify.max_user_instances': 3 };
 
-/** The agents that the processors of this machine carry. */
+/** Returns how many agents this machine's CPUs can run. */
 export const agentsThatFit = (): number => Math.min(200, AGENTS_PER_CORE * availableParallelism());
 
 export interface AgentsOptions {
   count: number;
-  /** Default: the file that `npm run build` makes. */
+  /** The executable to run. Defaults to the file that `npm run build` produces. */
   file?: string | undefined;
   /** After this time no further agent is started, and the run goes on with those that have joined. */
   joinSeconds?: number | undefined;

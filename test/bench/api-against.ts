@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- api --against CHECKOUT`: GET and create of this state of the program beside those of another one, whose folder
- * has its packages installed. Both run as three nodes on this machine and are asked in turns by the same clients, so that other work
- * disturbs both alike. Processor time is what to compare: rates on a busy machine say little.
+ * `npm run bench -- api --against CHECKOUT` compares GET and create in this checkout with another checkout, which must
+ * have its packages installed. Both run as three nodes on this machine, and the same clients load them alternately, so
+ * that background load affects both equally. Compare CPU time, because rates on a busy machine say little.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -17,9 +17,9 @@ const own = fileURLToPath(new URL('../../', import.meta.url));
 const PORTS = { other: 28_443, own: 28_543 };
 const CLIENTS = [1, 20, 100];
 const ROUNDS = { quick: 8, whole: 20 };
-/** Short, so that what disturbs the machine meets both states. */
+/** Rounds are short, so that background load affects both checkouts alike. */
 const ROUND_MS = 400;
-/** The cost that this part of the rounds stays below is shown: other work only ever adds to it. */
+/** The percentile of the rounds that is shown. It is low because background load can only add to the cost. */
 const QUIET_PART = 0.25;
 const WARM_UP_MS = 3000;
 const OBJECTS = 100;
@@ -31,7 +31,7 @@ interface Connection {
 
 interface Way {
   name: string;
-  /** One connection for each client, or one for all of them. */
+  /** Opens the connections: either one per client, or one that all clients share. */
   connect(api: ApiCluster, clients: number): Connection[];
 }
 
@@ -47,7 +47,7 @@ const VERBS: Record<string, Ask> = {
   create: (connection) => connection.send('POST', CONFIG_MAPS, configMap(`made-${(made += 1)}`)),
 };
 
-/** Of one round: µs of processor time for each request. */
+/** The results of one round, with CPU time in µs per request. */
 interface Costs {
   perSecond: number;
   leader: number;
@@ -58,9 +58,9 @@ interface Costs {
 export async function apiAgainst(checkout: string, { quick }: { quick: boolean }): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-against-'));
   const apis: ApiCluster[] = [];
-  // A program of one file is faster than one of many modules: both sides get it, as with `npm start`.
+  // A bundled program is faster than one with many modules, so both sides are bundled, as `npm start` does.
   for (const cwd of [checkout, own]) {
-    // Releases before 0.3.0 have the script in the folder of CI.
+    // Releases before 0.3.0 keep the script in .ci.
     const folder = existsSync(join(cwd, '.build')) ? '.build' : '.ci';
     await promisify(execFile)(process.execPath, [join(folder, 'join.ts')], { cwd });
   }
@@ -96,10 +96,10 @@ interface Load {
   durationMs: number;
 }
 
-/** The costs of all rounds of the other state, and of this one. */
+/** Measures all rounds, and returns the costs of the other checkout and of this one. */
 async function compared(apis: ApiCluster[], { way, ask, clients, count, durationMs }: Load): Promise<Costs[][]> {
   const sides = apis.map((api) => ({ api, connections: way.connect(api, clients), costs: [] as Costs[] }));
-  // Handshakes do not count.
+  // Opens the connections first, so that handshakes are not measured.
   for (const { connections } of sides) await Promise.all(connections.map((one) => one.send('GET', '/version')));
   for (let at = 0; at < count; at += 1)
     for (const { api, connections, costs } of sides)
@@ -130,7 +130,7 @@ async function round(api: ApiCluster, run: () => Promise<LoadResult>): Promise<C
   };
 }
 
-/** "Before → now", and how many times as good it has become. */
+/** Prints a row as "before → now", with the factor of improvement. */
 function show(cells: string[], [before = [], now = []]: Costs[][]): void {
   const pair = (of: (costs: Costs) => number, part = QUIET_PART): [number, number] => [
     percentile(before.map(of), part),

@@ -1,4 +1,4 @@
-/** What the parts of `bench -- api` share: three nodes with a probe of their loops, ways to ask, objects. */
+/** Shared code of `bench -- api`: a three-node cluster with an event loop probe, HTTP clients and sample objects. */
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';
@@ -16,21 +16,24 @@ export type Send = (method: string, path: string, body?: string) => Promise<Buff
 export interface ApiCluster {
   cluster: KontikiCluster;
   leader: string;
-  /** The leader's process. */
+  /** The pid of the leader. */
   pid: number;
   port: number;
   tls: Tls;
-  /** The whole answer. */
+  /** Sends a request and returns the whole response body. */
   send: Send;
   connection: () => Http1Connection;
-  /** CPU seconds of the leader and of all three so far. */
+  /** Returns the CPU seconds used so far by the leader and by all three nodes. */
   cpu(): { leader: number; all: number };
-  /** The most CPU that one turn of the leader's loop took since the last question, ms. */
+  /** Returns the most CPU time, in ms, that one turn of the leader's event loop took since the last call. */
   longestTurnMs(): Promise<number>;
   close(): Promise<void>;
 }
 
-/** `checkout`: the program of another folder. `isProbed: false`: without the probe of loops, which takes a turn each millisecond. */
+/**
+ * Starts three nodes. `checkout` runs the program from another folder. `isProbed: false` omits the event loop probe,
+ * which wakes the loop every millisecond.
+ */
 export async function startApiCluster(
   directory: string,
   basePort: number,
@@ -69,7 +72,7 @@ export async function startApiCluster(
           const text = readFileSync(file, 'utf8');
           if (text !== '') return Number(text);
         } catch {
-          // Not written yet.
+          // The probe has not written its file yet.
         }
       }
       return Number.NaN;
@@ -78,7 +81,7 @@ export async function startApiCluster(
   };
 }
 
-/** Over Node's own client, which keeps its connections. */
+/** Returns a sender that uses Node's own HTTPS client with keep-alive. */
 export function sender(port: number, tls: Tls): Send {
   const agent = new Agent({ keepAlive: true, ...tls });
   const once: Send = (method, path, body) =>
@@ -97,7 +100,7 @@ export function sender(port: number, tls: Tls): Send {
       sent.on('error', reject);
       sent.end(body);
     });
-  // A kept connection may be closed while a request is on its way into it.
+  // The server may close a keep-alive connection just as a request is sent on it.
   return (method, path, body) =>
     once(method, path, body).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ECONNRESET') throw error;
@@ -113,7 +116,7 @@ export const configMap = (name: string, bytes = 256, labels: Record<string, stri
     data: { value: 'x'.repeat(bytes) },
   });
 
-/** Pending for ever: no scheduler has this name. */
+/** Returns a Pod that stays Pending forever, because no scheduler has its schedulerName. */
 export const pod = (name: string): string =>
   JSON.stringify({
     apiVersion: 'v1',

@@ -1,4 +1,4 @@
-/** Deleting many objects at once: with their namespace, as a collection, and after their owner. */
+/** Benchmarks deleting many objects at once: with their namespace, as a collection, and through their owner. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { configMap, CONFIG_MAPS, fill, type ApiCluster } from './api-cluster.ts';
 

@@ -1,11 +1,11 @@
-/** Long LISTs and large objects: what they take, and for how long they hold the loop. */
+/** Benchmarks long LISTs and large objects: how long they take, and how long they block the event loop. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { configMap, CONFIG_MAPS, fill, pod, PODS, type ApiCluster } from './api-cluster.ts';
 import { row, titles } from './load.ts';
 
 const LARGE_BYTES = 1_400_000;
 
-/** While something runs another client asks for one object every few ms; its longest wait, ms. */
+/** While `run` executes, another client gets one object every few ms. Returns that client's longest wait in ms. */
 async function longestWait(api: ApiCluster, run: () => Promise<void>): Promise<number> {
   const connection = api.connection();
   let longest = 0;
@@ -56,7 +56,7 @@ export async function longLists(api: ApiCluster, counts: number[]): Promise<void
   }
 }
 
-/** A value of its own, one of escapes, and many keys. */
+/** Benchmarks large objects of three shapes: one plain value, one value full of escapes, and many keys. */
 export async function largeObjects(api: ApiCluster): Promise<void> {
   console.log('\n## Objects of 1 to 1.4 MiB\n');
   titles([

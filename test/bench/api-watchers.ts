@@ -1,4 +1,4 @@
-/** Many watches of one node: what they take idle, and how soon all of them see an event. */
+/** Benchmarks many watches on one node: their idle cost, and how soon all of them see an event. */
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { configMap, CONFIG_MAPS, type ApiCluster } from './api-cluster.ts';
@@ -21,13 +21,13 @@ export async function watchers(api: ApiCluster, count: number): Promise<void> {
   for (let at = 0; at < count; at += 1) {
     if (at % WATCHES_A_SESSION === 0) {
       const session = connect(`https://127.0.0.1:${port}`, tls);
-      session.on('error', () => undefined); // Of those that are cut at the end.
+      session.on('error', () => undefined); // Errors are expected when the sessions are closed at the end.
       sessions.push(session);
     }
     const stream = sessions.at(-1)?.request({ ':path': path });
     stream?.on('error', () => undefined);
     stream?.on('response', () => void (heads += 1));
-    // The name of an event stands in its first bytes, and so in one chunk.
+    // The object's name is in the first bytes of an event, so it is never split across chunks.
     stream?.on('data', (chunk: Buffer) => void (chunk.includes(seen.mark) && seen.times.push(performance.now())));
     if (at % WATCHES_A_SESSION === WATCHES_A_SESSION - 1) await sleep(20);
   }

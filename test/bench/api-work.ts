@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- api --only work`: what the API server itself does for a request, in one process, without network, consensus and
- * disk. CPU time of many small rounds, so that other work on the machine disturbs it little: for comparing two states of the program.
+ * `npm run bench -- api --only work` measures the API server's own work per request, in one process without network,
+ * consensus or disk. It uses the CPU time of many short rounds, which background load affects little. Use it to compare
+ * two versions of the program.
  */
 import { createRandom } from '#src/drivers/random.ts';
 import { createApiServer, type ApiServer } from '#src/server/apiserver/apiserver.ts';
@@ -38,7 +39,7 @@ export async function apiWork(): Promise<void> {
   await bind(root);
   const server = createApiServer({
     ...ports,
-    http: undefined as unknown as Http, // only `start` uses it
+    http: undefined as unknown as Http, // Only `start` uses the Http port.
     registry,
     config: { serverAddress: '127.0.0.1:6443', version: TEST_VERSION },
   });
@@ -53,7 +54,7 @@ export async function apiWork(): Promise<void> {
   await show('patch', (n) => admin('PATCH', `${CONFIG_MAPS}/base-${n % OBJECTS}`, `{"data":{"n":"${n}"}}`));
 }
 
-/** Only the last binding names the group that asks. */
+/** Creates a ClusterRole and many bindings, of which only the last names the requesting group. */
 async function bind(client: Client): Promise<void> {
   const rules = [{ apiGroups: [''], resources: ['configmaps'], verbs: ['get'] }];
   const role = { metadata: { name: 'reader' }, rules };

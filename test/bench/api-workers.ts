@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- api --only workers`: what a worker of the API takes from the server's own process. The machine has too few cores to show
- * more requests a second, so this measures what the server's process does for a GET, and how long writes of consensus wait while clients
- * list Pods again and again. One server alone: its consensus is then a write to its own disk.
+ * `npm run bench -- api --only workers` measures how much work an API worker takes off the server's main process. The
+ * machine has too few cores to show a higher request rate, so this measures the main process's work per GET, and how
+ * long consensus writes wait while clients list Pods repeatedly. It uses a single server, whose consensus is just a
+ * write to its own disk.
  */
 import { execFile } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -67,7 +68,7 @@ async function restart({ layout, untilReady }: KontikiCluster, node: string, wor
   for (const command of ['stop', 'start'])
     await exec(process.execPath, ['src/main.ts', command, node, '--data', layout.directory]);
   await untilReady();
-  // The worker reads the state.
+  // Gives the worker time to load the state.
   await sleep(5000);
 }
 
@@ -88,7 +89,7 @@ async function measure(of: {
   const get = (client: number): Promise<void> => getters[client]!.send('GET', `${CONFIG_MAPS}/asked`);
   await closedLoop(GETTERS, roundMs / 2, get);
   const one = await closedLoop(1, roundMs / 2, get);
-  // What the processes do by themselves is not the work of a GET.
+  // Measures the processes' idle CPU use, which must not count as the cost of a GET.
   const idle = cpu();
   await sleep(roundMs);
   const before = cpu();

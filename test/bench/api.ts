@@ -1,7 +1,9 @@
 /**
- * `npm run bench -- api [--quick] [--only work,verbs,lists,large,watchers,deletes,workers]`: the API server over HTTPS on three nodes of one
- * machine. Beside its verbs an HTTPS server that answers with as many ready bytes, in the same run: the ratio says what
- * the API costs over the way itself. Shows; asserts nothing. Read next: api-lists.ts, api-watchers.ts.
+ * `npm run bench -- api [--quick] [--only work,verbs,lists,large,watchers,deletes,workers]` benchmarks the API server
+ * over HTTPS, with three nodes on one machine. The same run measures a plain HTTPS server that returns the same number
+ * of precomputed bytes, so the ratio shows what the API costs beyond the transport. It prints results and asserts
+ * nothing.
+ * Read next: api-lists.ts, api-watchers.ts.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

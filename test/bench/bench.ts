@@ -263,7 +263,10 @@ function apiAt(context: string): CoreV1Api {
   return config.makeApiClient(CoreV1Api);
 }
 
-/** Node's own https with connections kept open: the stock client above makes a TLS handshake for every request. */
+/**
+ * Returns a create function that uses Node's https with keep-alive, because the stock client above makes a TLS
+ * handshake for every request.
+ */
 function keepAliveCreate(): (name: string, value: string) => Promise<void> {
   const agent = new Agent({ keepAlive: true, ...credentialsOf(join(data, 'kubeconfig')) });
   return (name, value) =>
@@ -335,7 +338,7 @@ async function writeTable(
   }
 }
 
-/** Writes every 10 ms to the survivors, from the kill until one that was sent after it succeeds. */
+/** Sends a write to the surviving nodes every 10 ms, and returns the time from the kill until one succeeds. */
 async function untilServed(attempts: (() => Promise<unknown>)[]): Promise<number> {
   const start = performance.now();
   return await new Promise((resolve) => {
@@ -349,7 +352,7 @@ async function untilServed(attempts: (() => Promise<unknown>)[]): Promise<number
             clearInterval(timer);
             resolve(performance.now() - start);
           },
-          () => undefined, // Refused while there is no leader: the next one tells.
+          () => undefined, // Writes fail while there is no leader, so wait for a later attempt.
         );
       }
     }, 10);
@@ -445,7 +448,7 @@ function hasDocker(): boolean {
       execFileSync('docker', ['image', 'ls', '-q', 'kontiki/demo'], { stdio: ['ignore', 'pipe', 'ignore'] }).length > 0
     );
   } catch {
-    return false; // No engine, or no such image: the column stays empty.
+    return false; // There is no engine or no such image, so the column stays empty.
   }
 }
 
@@ -475,6 +478,6 @@ try {
   await pods();
 } finally {
   await etcd?.close();
-  await kontiki('down').catch(() => undefined); // It may never have come up; the error above says so.
+  await kontiki('down').catch(() => undefined); // The cluster may never have started, in which case the error above reports why.
   rmSync(directory, { recursive: true, force: true });
 }

@@ -1,8 +1,8 @@
 /**
- * The longest time an event loop stands still while a snapshot of 100,000 objects of 3 KB is taken, given and
- * installed. One voter in this thread, a learner in a thread of its own: two loops, two heaps, real disks and links.
- * A timer of 1 ms measures how late it comes, and how much CPU this thread took meanwhile: on a busy machine a thread
- * that has to wait for a core looks blocked, and only the second tells what Kontiki does. Garbage collection counts.
+ * Measures the longest event loop stall while a snapshot of 100,000 objects of 3 KB is taken, sent and installed. One
+ * voter runs in this thread and a learner in another, with separate event loops and heaps, and real disks and links. A
+ * 1 ms timer measures both its own delay and the CPU time this thread used meanwhile. On a busy machine a thread that
+ * waits for a core looks blocked, so only the CPU time shows what Kontiki does. Garbage collection is included.
  */
 import { spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
@@ -33,7 +33,10 @@ const BAR_MS = 20;
 const CLIENTS = 50;
 const PHASE_MS = 4000;
 const file = fileURLToPath(import.meta.url);
-/** A directory: a profile of the run goes there, and each block above the bar is told with the profile's time stamps. */
+/**
+ * If set, the directory for a CPU profile of the run. Each stall above the target is then printed with the profile's
+ * timestamps.
+ */
 const profileDirectory = process.env.KONTIKI_BENCH_PROFILE;
 const profiling = profileDirectory === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profileDirectory}`];
 
@@ -83,7 +86,7 @@ async function member(seat: Seat, told: (message: string) => void): Promise<Memb
   return { replica, wire, close: async () => (await replica.stop({ transfer: false }), await wire.close()) };
 }
 
-/** Some things are only told in the log. */
+/** Wraps a log to observe its info messages, because some events are reported only there. */
 function listening(log: Log, told: (message: string) => void): Log {
   return { ...log, info: (message) => told(message), scope: () => listening(log, told) };
 }
@@ -95,13 +98,13 @@ interface Gaps {
   longestGcMs: number;
 }
 
-/** Of this thread, in ms; the wall's where Node cannot tell (below 22.19). */
+/** Returns this thread's CPU time in ms, or the wall time where Node cannot measure it (before 22.19). */
 function threadCpuMs(): number {
   const usage = (process as { threadCpuUsage?: () => { user: number; system: number } }).threadCpuUsage?.();
   return usage === undefined ? performance.now() : (usage.user + usage.system) / 1000;
 }
 
-/** How late a timer of 1 ms comes, until `end` is called. */
+/** Measures the delays of a 1 ms timer until `end` is called. */
 function watchGaps(): { end: () => Gaps } {
   const gaps = createHistogram({ figures: 3 });
   let longestGcMs = 0;
@@ -138,7 +141,7 @@ function show(what: string, gaps: Gaps, bar: boolean, note: string): void {
   row([what, gaps.longestMs, gaps.longestCpuMs, gaps.p999Ms, gaps.longestGcMs, verdict, note]);
 }
 
-/** In a process with a node's settings: they decide how long a garbage collection takes. */
+/** Runs the benchmark in a process with a node's settings, because they determine how long garbage collection takes. */
 export async function blocks(directory: string): Promise<void> {
   mkdirSync(directory, { recursive: true });
   const child = spawn(process.execPath, [...NODE_FLAGS, ...profiling, file, directory], {
@@ -183,7 +186,10 @@ async function measureBlocks(directory: string): Promise<void> {
       `\n## How long an event loop stands still: ${OBJECTS} objects of ${OBJECT_BYTES} B, ${CLIENTS} writers\n`,
     );
     titles(['', 'longest ms', 'of CPU ms', 'p99.9 ms', 'longest GC ms', 'bar', '']);
-    /** Writers for a while; no more than that, for what they do is measured with the rest. */
+    /**
+     * Runs the writers for one phase and returns their rate. They do nothing else, because their work is part of the
+     * measurement.
+     */
     const load = async (): Promise<number> => {
       let done = 0;
       const endMs = performance.now() + PHASE_MS;
@@ -196,7 +202,7 @@ async function measureBlocks(directory: string): Promise<void> {
       return Math.round(done / (PHASE_MS / 1000));
     };
 
-    // Whatever the log's growth calls for has been taken by now.
+    // Waits until any snapshot triggered by the log's growth has been taken.
     await sleep(3000);
     let before = saved;
     let gaps = watchGaps();
@@ -227,7 +233,9 @@ async function measureBlocks(directory: string): Promise<void> {
   }
 }
 
-/** The learner's thread: says when it listens, and what it saw until it had the snapshot. */
+/**
+ * The learner's thread. It reports when it listens, and then the stalls it measured until the snapshot was installed.
+ */
 async function learn({ seat, leader }: { seat: Seat; leader: string }): Promise<void> {
   let gaps: { end: () => Gaps } | undefined;
   const { wire, replica } = await member(seat, () => undefined);

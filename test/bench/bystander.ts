@@ -1,13 +1,14 @@
 /**
- * The tenant who does nothing wrong, and nodes that renew their Leases. They ask at fixed times whatever the answers do, in a thread
- * of their own, so that their times do not include the wait for the neighbour's client.
+ * Simulates a well-behaved tenant, and nodes that renew their Leases. They send requests at fixed times regardless of
+ * the responses. They run in their own thread, so that their latencies do not include waiting for the noisy neighbour's
+ * client.
  */
 import { once } from 'node:events';
 import { isMainThread, type MessagePort, parentPort, Worker, workerData } from 'node:worker_threads';
 import { apiCaller, type Called, type Caller } from '#test/support/api-caller.ts';
 
 const PAUSE_MS = 50;
-/** Objects take turns, so that one slow answer does not hold up the next. */
+/** The number of objects that requests rotate through, so that one slow response does not delay the next request. */
 const OBJECTS = 40;
 const NODE = 'bystander';
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
@@ -20,7 +21,10 @@ interface Setup {
 
 export type Seen = Record<'write' | 'read' | 'lease', Pick<Called, 'status' | 'ms'>[]>;
 
-/** Resolves when its objects exist. The result ends it, once all its requests are answered. */
+/**
+ * Starts the bystander and resolves once its objects exist. The returned function stops it after all its requests have
+ * completed.
+ */
 export async function startBystander(setup: Setup): Promise<() => Promise<Seen>> {
   const worker = new Worker(import.meta.filename, { workerData: setup });
   worker.unref();
@@ -41,7 +45,7 @@ async function standBy(setup: Setup, parent: MessagePort): Promise<void> {
     const headers = { 'impersonate-user': `system:node:${NODE}-${at}`, 'impersonate-group': groups };
     return apiCaller({ ...setup.admin, headers });
   });
-  // Each of these opens a connection, which later requests find.
+  // Each of these requests opens a connection that later requests reuse.
   await Promise.all(
     nodes.map(async (node, at) => {
       await tenant.must('POST', maps, { metadata: { name: `small-${at}` } });

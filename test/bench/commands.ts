@@ -1,4 +1,7 @@
-/** `bench -- commands`: the processor time of short commands, as users start them, beside kubectl and an empty program of Node. */
+/**
+ * `bench -- commands` measures the CPU time of short CLI commands, started as users start them, compared with kubectl
+ * and an empty Node program.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +16,7 @@ const RUNS = 20;
 const TICKS_A_SECOND = 100;
 const KONTIKI = fileURLToPath(new URL('../../src/kontiki.js', import.meta.url));
 
-/** Of all processes that this one has started and that have ended. */
+/** Returns the CPU time in ms of all child processes that have exited. */
 function childrenMs(): number {
   const [, fields = ''] = readFileSync('/proc/self/stat', 'utf8').split(') ');
   const [user = '0', system = '0'] = fields.split(' ').slice(13, 15);
@@ -25,7 +28,7 @@ function msOf(command: string, args: readonly string[]): number {
     const { status, stderr } = spawnSync(command, args, { encoding: 'utf8' });
     if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${stderr}`);
   };
-  // The first run compiles for the others.
+  // The first run fills the compile cache for the others.
   run();
   const before = childrenMs();
   for (let at = 0; at < RUNS; at += 1) run();

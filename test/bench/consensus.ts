@@ -1,17 +1,18 @@
 /**
- * `npm run bench -- consensus [--quick]`: three processes of Kontiki against three members of etcd on the
- * same disk, in turns. Ratios and bars are printed, nothing is asserted: other work on the machine moves
- * absolute figures, and the ratio of interleaved rounds far less. docs/reference/benchmarks.md has the tables.
+ * `npm run bench -- consensus [--quick]` compares three Kontiki processes with three etcd members on the same disk, in
+ * alternating rounds. It prints ratios and targets and asserts nothing: background load changes absolute figures much
+ * more than the ratio of interleaved rounds. docs/reference/benchmarks.md has the tables.
  *
- *   --only writes,reads     the replicated store beside etcd's
- *   --only failover         the leader is killed, stopped, or asked to end; handover: of these only the last
- *   --only memory           memory, restarts and idle CPU with 100,000 keys
- *   --only api              ConfigMaps through the API beside etcd's puts and ranges
- *   --only in-process       three replicas in one process, with their disks and TLS links but no client
- *   --only blocks           how late a timer of 1 ms comes while a snapshot is taken, given and installed
+ * - `--only writes,reads`: the replicated store compared with etcd's
+ * - `--only failover`: the leader is killed, stopped, or asked to exit; `handover` runs only the last case
+ * - `--only memory`: memory, restarts and idle CPU with 100,000 keys
+ * - `--only api`: ConfigMaps through the API compared with etcd's puts and ranges
+ * - `--only in-process`: three replicas in one process, with their disks and TLS links but no client
+ * - `--only blocks`: the delay of a 1 ms timer while a snapshot is taken, sent and installed
  *
- * Both sides are warmed up for 3 s with 50 clients before the first round, since V8 compiles while it runs. The client of Kontiki has a
- * certificate that an administrator gets by POST /cluster/v1/client-certificate (src/node/client-address.ts).
+ * Both sides are warmed up for 3 s with 50 clients before the first round, since V8 compiles while it runs. The Kontiki
+ * client uses a certificate that an administrator gets from POST /cluster/v1/client-certificate
+ * (src/node/client-address.ts).
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,11 +29,11 @@ const PORT = 21_743;
 const ETCD_PORT = 21_379;
 const KEYS = 10_000;
 const WARM_UP_MS = 3000;
-/** A trial that takes longer is over. */
+/** The time after which a failover trial is abandoned. */
 const NEVER_MS = 30_000;
-/** What the machine alone holds up is looked for as long as this. */
+/** How long the baseline without any disturbance is measured. */
 const CALM_MS = 1500;
-/** Connections that the clients share, on both sides; each multiplexes its requests. */
+/** The number of connections that the clients share on each side. Each connection multiplexes its requests. */
 const CONNECTIONS_MAX = 1;
 
 export interface Sizes {
@@ -174,7 +175,7 @@ async function reads(sides: [Side, Side], sizes: Sizes): Promise<void> {
   console.log(`\n${bars.map((bar) => `- ${bar}`).join('\n')}`);
 }
 
-/** Puts every 10 ms to all of them; the time from now until one that was sent after now succeeds. */
+/** Sends a put to every client each 10 ms, and returns the time until one succeeds. */
 function untilServed(clients: StoreClient[], key: string): Promise<number> {
   const start = performance.now();
   const value = new Uint8Array(8);
@@ -192,7 +193,7 @@ function untilServed(clients: StoreClient[], key: string): Promise<number> {
             done = true;
             clearInterval(timer);
           },
-          () => undefined, // Refused while there is no leader: the next one tells.
+          () => undefined, // Puts fail while there is no leader, so wait for a later attempt.
         );
       }
     }, 10);
@@ -200,8 +201,9 @@ function untilServed(clients: StoreClient[], key: string): Promise<number> {
 }
 
 /**
- * The longest time in which no put succeeds, until it is over and one was served after that. For a hand-over: the old leader may
- * still serve the first ones, so that `untilServed` would tell how late it begins.
+ * Returns the longest interval without a successful put, measured until `isOver` is true and one more put has
+ * succeeded. It is used for a leadership transfer, where the old leader may still serve the first puts, so
+ * `untilServed` would not measure the outage.
  */
 async function longestGap(clients: StoreClient[], key: string, isOver: () => boolean): Promise<number> {
   const value = new Uint8Array(8);
@@ -216,27 +218,30 @@ async function longestGap(clients: StoreClient[], key: string, isOver: () => boo
   let end = Infinity;
   while (last <= end && performance.now() - start < NEVER_MS) {
     if (end === Infinity && isOver()) end = performance.now();
-    // Refused while there is no leader: the next one tells.
+    // Puts fail while there is no leader, so wait for a later attempt.
     for (const client of clients) client.put(key, value).then(served, () => undefined);
     await sleep(5);
   }
   return last > end ? longest : NaN;
 }
 
-/** Signal 0 disturbs nobody. */
+/** The signal sent to the leader. Signal 0 has no effect and serves as the baseline. */
 type Signal = 'SIGKILL' | 'SIGSTOP' | 'SIGTERM' | 0;
 type Disturbance = { name: string; signal: Signal; most: number | undefined };
 const DISTURBANCES: Disturbance[] = [
   { name: 'kill -9', signal: 'SIGKILL', most: 0.4 },
   { name: 'SIGSTOP', signal: 'SIGSTOP', most: 0.5 },
 ];
-/** The last one tells how much of the others is the machine itself: its disk holds up writes now and then. */
+/**
+ * The leadership transfer and a baseline. The baseline shows how much of a pause comes from the machine itself, whose
+ * disk sometimes stalls writes.
+ */
 const HAND_OVER: Disturbance[] = [
   { name: 'SIGTERM (leadership is handed over)', signal: 'SIGTERM', most: undefined },
   { name: 'nothing, for 1.5 s', signal: 0, most: undefined },
 ];
 
-/** The longest time without a write that a leader's end, or the calm, costs. */
+/** Returns the longest time without a successful write that this signal to the leader causes. */
 function pause(clients: StoreClient[], signal: Signal, hasEnded: () => boolean): Promise<number> {
   if (signal === 'SIGTERM') return longestGap(clients, 'trial', hasEnded);
   if (signal !== 0) return untilServed(clients, 'trial');
@@ -320,7 +325,7 @@ export async function fill(client: StoreClient, keys: number): Promise<void> {
       while (next < keys) {
         next += 1;
         const key = `fill/${next - 1}`;
-        // On a busy machine one may take longer than its deadline; it is written again.
+        // On a busy machine a put may miss its deadline, so it is retried.
         for (let tries = 0; ; tries += 1) {
           const failed = await client.put(key, value).then(
             () => undefined,
@@ -334,7 +339,7 @@ export async function fill(client: StoreClient, keys: number): Promise<void> {
   );
 }
 
-/** From now until a read of the last key is answered. */
+/** Returns the time until a read of the key succeeds. */
 async function untilRead(connect: () => Promise<StoreClient>, key: string, serializable: boolean): Promise<number> {
   const start = performance.now();
   for (;;) {
@@ -344,7 +349,7 @@ async function untilRead(connect: () => Promise<StoreClient>, key: string, seria
       await client.get(key, { serializable });
       return performance.now() - start;
     } catch {
-      await sleep(10); // Not up yet, or no leader yet.
+      await sleep(10); // The node is not up yet, or there is no leader yet.
     } finally {
       client?.close();
     }
@@ -391,7 +396,7 @@ async function memory(cluster: KontikiCluster, etcd: EtcdCluster, sides: [Side, 
   show('all killed, to the first linearizable read, ms', [ourAll, theirAll], 0.7);
 }
 
-/** A member that does not lead is killed: ms until it answers its first local read, ours and theirs. */
+/** Kills and restarts a follower, and returns the ms until it serves its first local read, for Kontiki and for etcd. */
 export async function restartOfOne(
   cluster: KontikiCluster,
   etcd: EtcdCluster,
@@ -437,7 +442,7 @@ export interface Both {
   close(): Promise<void>;
 }
 
-/** Three nodes of Kontiki and three members of etcd, warmed up. */
+/** Starts three Kontiki nodes and three etcd members, and warms them up. */
 export async function startBoth(directory: string, { etcdTls }: { etcdTls: boolean }): Promise<Both> {
   if (etcdPath === undefined)
     throw new Error('etcd is not installed (Debian: etcd-server); there is nothing to compare with');
@@ -449,7 +454,7 @@ export async function startBoth(directory: string, { etcdTls }: { etcdTls: boole
   };
   try {
     const peer = (etcd = await startEtcd(join(directory, 'etcd'), ETCD_PORT, { tls: etcdTls }));
-    // Asked once a second at most: a round opens several connections.
+    // The leader is looked up at most once a second, because a round opens several connections.
     const ourLeader = cached(() => kontiki.leader());
     const theirLeader = cached(() => peer.leader());
     const sides: [Side, Side] = [
@@ -460,7 +465,7 @@ export async function startBoth(directory: string, { etcdTls }: { etcdTls: boole
         connect: async () => peer.client(await theirLeader()),
       },
     ];
-    // Compiled code is what is compared: V8 compiles while it runs, Go did before.
+    // Warms up both sides so that compiled code is compared: V8 compiles at run time, while Go is compiled in advance.
     for (const side of sides)
       await measure(side, 50, WARM_UP_MS, (client, key) => client.put(key, new Uint8Array(256)));
     return { kontiki, etcd, sides, close };
@@ -472,14 +477,14 @@ export async function startBoth(directory: string, { etcdTls }: { etcdTls: boole
 
 export interface ConsensusOptions {
   quick: boolean;
-  /** Parts; none: all. */
+  /** The parts of the benchmark to run. Empty means all. */
   only: string[];
   clients: number[];
-  /** None: both sizes. */
+  /** The value sizes to measure. Empty means both default sizes. */
   bytes: number[];
   rounds?: number;
   trials?: number;
-  /** etcd as Kubernetes runs it, with TLS between members and to clients, as ours always has. */
+  /** Whether etcd uses TLS between members and to clients, as it does under Kubernetes and as Kontiki always does. */
   etcdTls: boolean;
 }
 
@@ -510,12 +515,12 @@ export async function consensusBench(options: ConsensusOptions): Promise<void> {
       ['memory', () => memory(kontiki, peer, sides, sizes)],
     ];
     for (const [name, run] of parts) {
-      // It is the last row of the failover.
+      // The hand-over is already the last row of the failover part.
       if (!wants(name) || (name === 'handover' && wants('failover'))) continue;
       try {
         await run();
       } catch (error) {
-        // A machine too busy for one part may do for the next.
+        // The next part still runs, because the machine may only have been too busy for this one.
         console.log(`\n${name} was broken off: ${String(error)}`);
         process.exitCode = 1;
       }

@@ -1,4 +1,7 @@
-/** What Node's own https needs of a kubeconfig, for benchmarks that keep connections open: stock clients make a handshake each time. */
+/**
+ * Extracts the TLS credentials for Node's https from a kubeconfig. Benchmarks use it to keep connections open, because
+ * stock clients make a handshake for each request.
+ */
 import { KubeConfig } from '@kubernetes/client-node';
 import type { Tls } from './http1.ts';
 

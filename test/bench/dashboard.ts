@@ -1,7 +1,7 @@
 /**
- * `bench -- dashboard`: the real page in Chromium with a list of 10,000 Pods: its first paint, what it keeps in memory, and how it scrolls.
- * The API server is in this process, so that the list and nothing else is measured. Frames of a busy machine are late; the
- * processor's time for a frame says what the page itself needs.
+ * `bench -- dashboard` loads the real dashboard in Chromium with a list of 10,000 Pods, and measures first paint,
+ * memory and scrolling. The API server runs in this process, so that only the list is measured. Frames are late on a
+ * busy machine, so the CPU time per frame shows what the page itself needs.
  */
 import { readFileSync } from 'node:fs';
 import { brotliCompressSync } from 'node:zlib';
@@ -21,12 +21,12 @@ const PODS_SHOWN = 10_000;
 const WRITES_A_BATCH = 500;
 const SIZE = { width: 1180, height: 780 };
 const PATIENCE_MS = 120_000;
-/** A wheel that is turned steadily, and a slider that is drawn to the end. */
+/** Scroll speeds in pixels per frame: a steadily turned mouse wheel, and a scrollbar dragged to the end. */
 const SPEEDS = { reading: 100, 'to the end': 1_000 };
 const FRAMES = 200;
 const MB = 1024 * 1024;
 
-/** What is used of the browser there. */
+/** The browser globals that the code evaluated in the page uses. */
 interface Window {
   document: { querySelector: (selector: string) => { scrollTop: number } | null };
   requestAnimationFrame: (then: (ms: number) => void) => void;
@@ -125,7 +125,7 @@ async function measure(page: Page, { port }: RealServer): Promise<void> {
   await page.getByRole('status').getByText(PODS_SHOWN.toLocaleString('en'), { exact: true }).waitFor();
   const paintMs = await page.evaluate(() => performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0);
   page.off('response', count);
-  // A package carries the files compressed like this. Done earlier, it would keep the server from answering.
+  // Compresses the files as a release package does. Doing so earlier would block the server from responding.
   const bytes = (await Promise.all(files)).reduce((sum, file) => sum + brotliCompressSync(file).length, 0);
   const session = await page.context().newCDPSession(page);
   console.log(`\n## The dashboard with ${PODS_SHOWN.toLocaleString('en')} Pods\n`);
@@ -150,14 +150,14 @@ async function measure(page: Page, { port }: RealServer): Promise<void> {
   console.log(`\nmemory afterwards: ${(await memoryMb(session)).toFixed(1)} MB`);
 }
 
-/** What the page's scripts and its document hold after a collection. */
+/** Returns the memory in MB of the page's scripts and document after a garbage collection. */
 async function memoryMb(session: CDPSession): Promise<number> {
   await session.send('HeapProfiler.collectGarbage');
   const { usedSize, embedderHeapUsedSize, backingStorageSize } = await session.send('Runtime.getHeapUsage');
   return (usedSize + embedderHeapUsedSize + backingStorageSize) / MB;
 }
 
-/** What the process that draws the page has for itself alone. */
+/** Returns the private memory in MB of the page's renderer process. */
 async function processMb(page: Page): Promise<number> {
   const session = await page.context().browser()?.newBrowserCDPSession();
   const { processInfo = [] } = (await session?.send('SystemInfo.getProcessInfo')) ?? {};
@@ -167,14 +167,14 @@ async function processMb(page: Page): Promise<number> {
   return Math.max(0, ...own);
 }
 
-/** Of the thread that draws the page, so far: all, its scripts, and layout with style. */
+/** Returns the renderer thread's busy time so far: in total, for scripts, and for layout and style. */
 async function busyMs(session: CDPSession): Promise<number[]> {
   const { metrics } = await session.send('Performance.getMetrics');
   const of = (name: string): number => 1000 * (metrics.find((one) => one.name === name)?.value ?? 0);
   return [of('TaskDuration'), of('ScriptDuration'), of('LayoutDuration') + of('RecalcStyleDuration')];
 }
 
-/** Returns the time between two frames each, ms. */
+/** Scrolls the list and returns the interval between successive frames, in ms. */
 const scroll = (page: Page, pixels: number): Promise<number[]> =>
   page.evaluate(
     async ({ by, frames }) => {

@@ -1,7 +1,7 @@
 /**
- * PostgreSQL with a replicated volume on three nodes, under pgbench: the node that runs it dies with everything on it, again and again.
- * Counts the seconds until the database answers elsewhere, and looks whether every transaction is there that a client was told of. Needs
- * root, FUSE, loop devices and PostgreSQL.
+ * Runs PostgreSQL under pgbench on a replicated volume with three nodes, and repeatedly kills its node with everything
+ * on it. Measures the seconds until the database responds on another node, and checks that every acknowledged
+ * transaction is present. Needs root, FUSE, loop devices and PostgreSQL.
  */
 import { execFile, spawn } from 'node:child_process';
 import { chmodSync, existsSync, globSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -18,7 +18,7 @@ const NODES = ['n1', 'n2', 'n3'];
 const SCALE = 5;
 const CLIENTS = 4;
 const LOAD_MS = 5000;
-/** Distributions leave the server out of the path, in a folder for each version. */
+/** The folder of PostgreSQL's server programs. Distributions keep them out of PATH, in one folder per version. */
 export const postgresFolder = [...globSync('/usr/lib/postgresql/*/bin'), '/usr/bin', '/usr/local/bin'].find((folder) =>
   existsSync(join(folder, 'initdb')),
 );
@@ -49,14 +49,17 @@ spec:
     - metadata: { name: data }
       spec: { accessModes: [ReadWriteOnce], storageClassName: replicated, resources: { requests: { storage: 1Gi } } }
 `;
-/** pgbench changes all three by the same amount in each transaction, and notes it in the last one. */
+/**
+ * A consistency query. Each pgbench transaction changes the three balance tables by the same amount and records it in
+ * pgbench_history.
+ */
 const LOOK = `select count(*), sum(delta) = (select sum(abalance) from pgbench_accounts)
   and sum(delta) = (select sum(tbalance) from pgbench_tellers) and sum(delta) = (select sum(bbalance) from pgbench_branches)
   from pgbench_history`;
 
 export const hasPostgres = (): boolean => postgresFolder !== undefined && findProgram('pgbench') !== undefined;
 
-/** The user postgres may not enter folders of others. */
+/** Arguments for running a program as the user postgres, which cannot enter other users' folders. */
 const AS_POSTGRES = ['--reuid=postgres', '--regid=postgres', '--clear-groups'];
 
 const asPostgres = async (program: string, ...args: string[]): Promise<string> =>
@@ -64,12 +67,15 @@ const asPostgres = async (program: string, ...args: string[]): Promise<string> =
     .stdout;
 
 export interface Database {
-  /** Transactions a second under pgbench. */
+  /** Runs pgbench and returns the transactions per second. */
   rate(load: { clients: number; seconds: number }): Promise<number>;
   stop(): Promise<void>;
 }
 
-/** Starts PostgreSQL in the folder `database` of this place, and first creates it with pgbench's tables if it is missing. */
+/**
+ * Starts PostgreSQL in the subfolder `database` of `place`. If it is missing, it is first created with pgbench's
+ * tables.
+ */
 export async function startDatabase(place: string, port: number): Promise<Database> {
   const folder = join(place, 'database');
   const isNew = !existsSync(folder);
@@ -104,7 +110,10 @@ export async function startDatabase(place: string, port: number): Promise<Databa
   };
 }
 
-/** A PostgreSQL in each folder, under pgbench in turns: the median of transactions a second, for each number of clients. */
+/**
+ * Runs pgbench alternately against one PostgreSQL per folder, and returns the median transactions per second for each
+ * number of clients.
+ */
 export async function pgbenchRates(
   places: readonly string[],
   { clients, rounds, seconds }: { clients: readonly number[]; rounds: number; seconds: number },
@@ -163,7 +172,7 @@ export async function databaseBench({ losses }: { losses: number }): Promise<voi
   }
 }
 
-/** A machine that is gone says nothing: whoever waits for its answer has to ask. */
+/** TCP keepalive settings. A dead machine closes no connection, so a waiting client has to probe it. */
 const ALIVE = 'keepalives_idle=1&keepalives_interval=1&keepalives_count=3';
 const urlOf = (address: string): string[] => [
   `postgresql://postgres@${address}/postgres?connect_timeout=2&tcp_user_timeout=3000&${ALIVE}`,
@@ -172,7 +181,7 @@ const urlOf = (address: string): string[] => [
 interface Place {
   node: string;
   address: string;
-  /** When the Pod was made and its container started, in whole seconds. */
+  /** When the Pod was created and when its container started, with a resolution of one second. */
   madeMs: number;
   startedMs: number;
 }
@@ -195,7 +204,7 @@ async function answer(lab: Lab, address: string, query: string): Promise<string>
   });
 }
 
-/** All transactions that a client was told of: pgbench writes a line for each. */
+/** Returns the number of acknowledged transactions. pgbench logs one line for each. */
 function told({ data }: Lab): number {
   const logs = readdirSync(data).filter((name) => name.startsWith('pgbench.'));
   return logs.reduce((sum, name) => sum + readFileSync(join(data, name), 'utf8').split('\n').length - 1, 0);
@@ -203,7 +212,10 @@ function told({ data }: Lab): number {
 
 interface Loss {
   seconds: number;
-  /** Until the cluster gave up the node, from then until PostgreSQL was started, and until it answered. */
+  /**
+   * The phases of the outage: until the cluster gave up on the node, then until PostgreSQL was started, then until it
+   * responded.
+   */
   parts: [number, number, number];
   rate: number;
   told: number;
@@ -228,7 +240,7 @@ async function lose(lab: Lab, loss: number): Promise<Loss> {
     ...log,
     ...urlOf(address),
   );
-  // It begins when a machine has time for it.
+  // pgbench may start late on a busy machine.
   await eventually('transactions are acknowledged', 60_000, async () => await Promise.resolve(told(lab) > before));
   const loadedMs = performance.now();
   const loaded = told(lab);
@@ -243,7 +255,7 @@ async function lose(lab: Lab, loss: number): Promise<Loss> {
   const seconds = (performance.now() - beganMs) / 1000;
   const [made, started] = [next.madeMs - lostMs, next.startedMs - lostMs].map((ms) => Math.max(0, ms / 1000));
   const parts: Loss['parts'] = [made!, started! - made!, seconds - started!];
-  // It notices by itself that nobody answers, and then writes the rest of its log.
+  // pgbench detects the dead server by itself, and then writes the rest of its log.
   const ended = await Promise.race([load.end('SIGCONT'), sleep(30_000)]);
   if (ended === undefined) throw new Error(`pgbench does not end: ${load.output()}`);
   const all = told(lab);

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- dns`: names of Services asked of a node, beside dnsmasq with the same names, by dnsperf, in a network of
- * their own. A sixth of the names is not there, as with search lists, and a twelfth are ports. Shows; asserts nothing.
+ * `npm run bench -- dns` uses dnsperf to query Service names from a node and from dnsmasq with the same names, in a
+ * separate network namespace. A sixth of the names do not exist, as happens with search lists, and a twelfth are names
+ * of ports. It prints results and asserts nothing.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -78,7 +79,8 @@ export async function dnsBench({ quick }: { quick: boolean }): Promise<void> {
       const [perSecond = 0] = await measure(lab, { host: dns.stdout, port: 53, file, seconds: 1 });
       return perSecond > 0;
     });
-    // The load generator takes the most of one core: with few of them the last column says more than the first.
+    // The load generator uses most of one core, so on a machine with few cores the last column is more meaningful than
+    // the first.
     titles(['Server', 'Questions/s', 'Mean ms', 'Lost', 'CPU µs a question', 'Questions/s of one core']);
     for (let round = 0; round < (quick ? 1 : 3); round += 1) {
       const before = cpuSeconds(pid);
@@ -114,6 +116,6 @@ function startDnsmasq(lab: Lab): ReturnType<typeof spawn> {
   const server = spawn('nsenter', [`--net=/run/netns/${lab.id}`, 'dnsmasq', ...plain, ...where, ...records], {
     stdio: 'ignore',
   });
-  server.on('error', () => undefined); // Told by the measurement.
+  server.on('error', () => undefined); // A failure to start shows up in the measurement.
   return server;
 }

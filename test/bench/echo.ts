@@ -1,4 +1,7 @@
-/** The raw limit beside the API server: the same Node, TLS and HTTP, answering with bytes that are ready. Told its certificate and bytes on stdin. */
+/**
+ * The baseline for the API server: the same Node, TLS and HTTP, responding with precomputed bytes. It reads its
+ * certificate and the response from stdin.
+ */
 import { createServer } from 'node:https';
 
 let told = '';

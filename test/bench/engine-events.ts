@@ -1,14 +1,17 @@
-/** Waiting for what a container engine tells of its containers: to ask again and again would cost it what is being measured. */
+/** Waits for a container engine's events, because polling would add load to what is being measured. */
 import type { Engine } from '#src/drivers/docker/engine.ts';
 import { jsonLines } from '#src/drivers/docker/streams.ts';
 
-/** Resolves when it listens; `done` when as many containers with this label have been started. */
+/** Resolves once it listens for events. `done` resolves when `count` containers with this label have started. */
 export function untilStarted(engine: Engine, label: string, count: number): Promise<{ done: Promise<void> }> {
   const seen = new Set<string>();
   return listen(engine, { event: 'start', label }, (id) => seen.add(id).size >= count);
 }
 
-/** Resolves when it listens; `done` when the containers that have this label now, one at least, are removed. */
+/**
+ * Resolves once it listens for events. `done` resolves when all containers that now have this label (at least one) are
+ * removed.
+ */
 export async function untilGone(engine: Engine, label: string): Promise<{ done: Promise<void> }> {
   const listed = await engine.calls.listContainers({ all: true, filters: { label: [label] } });
   const left = new Set(listed.map(({ Id }) => Id));
@@ -28,6 +31,6 @@ async function listen(
     throw new Error('the engine has closed its stream of events');
   };
   const done = read();
-  done.catch(() => undefined); // Told to who waits for it.
+  done.catch(() => undefined); // The caller that awaits `done` gets the error.
   return { done };
 }

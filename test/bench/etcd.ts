@@ -1,11 +1,11 @@
-/** The peer: three members of Debian's etcd on loopback, and a gRPC client of a few lines. */
+/** The system that benchmarks compare with: three members of Debian's etcd on loopback, and a minimal gRPC client. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GrpcConnection } from './grpc.ts';
 
-/** With `tls` clients and members speak TLS, as under every Kubernetes; certificates are made by etcd itself. */
+/** With `tls`, clients and members use TLS, as they do under Kubernetes. etcd generates the certificates itself. */
 export type EtcdSecurity = { tls?: boolean };
 
 export interface EtcdCluster {
@@ -15,7 +15,7 @@ export interface EtcdCluster {
   client: (index: number) => Promise<EtcdClient>;
   /** Start a member that was killed; does not wait. */
   launch: (index: number) => void;
-  /** The same, and wait for a leader. */
+  /** Starts a member that was killed, and waits for a leader. */
   restart: (index: number) => Promise<void>;
   close: () => Promise<void>;
 }
@@ -100,7 +100,7 @@ async function isLeader(port: number, security: EtcdSecurity): Promise<boolean> 
     const header = fields.get(1);
     return header instanceof Buffer && readVarints(header).get(2) === fields.get(4);
   } catch {
-    return false; // Not up, or not able to say.
+    return false; // The member is not up, or cannot report its status.
   } finally {
     connection?.close();
   }

@@ -1,4 +1,7 @@
-/** Nodes without machines, for any Kubernetes API: they renew their Leases, report bound Pods as running, and remove deleted ones. */
+/**
+ * Fake nodes for any Kubernetes API server. They renew their Leases, report bound Pods as running, and remove deleted
+ * Pods.
+ */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatTime } from '#src/api/object.ts';
@@ -10,7 +13,7 @@ export const FAKE_LABEL = { 'bench/fake': 'yes' };
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const RENEW_MS = 10_000;
 const RETRY_MS = 500;
-/** Requests about Pods that all nodes together have under way. */
+/** The maximum number of concurrent Pod requests of all fake nodes together. */
 const LANES = 32;
 
 export interface FakeNodes {
@@ -66,7 +69,7 @@ export async function startFakeNodes(setup: {
         const { type, object } = JSON.parse(line) as { type?: string; object: Pod };
         if (type === undefined) break;
         if (type === 'ERROR') {
-          // The watch fell behind; the next one begins with all Pods.
+          // The watch fell behind, so the next watch starts over with all Pods.
           version = '0';
           running.clear();
           break;

@@ -1,11 +1,11 @@
-// Asks a URL again and again, each time by a new connection, and writes a line for each request: when it began (wall clock, ms), how long it
-// took, and who answered. Plain JavaScript, since it is the container of a Pod.
+// Requests a URL repeatedly, each time on a new connection, and writes one line per request: its start (wall clock,
+// ms), its duration and which Pod responded. It is plain JavaScript because it runs as a Pod's container.
 import { appendFileSync } from 'node:fs';
 import { get } from 'node:http';
 
 const [, , url, file] = process.argv;
 const EVERY_MS = 200;
-/** What users wait for. */
+/** The request timeout, about as long as a user would wait. */
 const PATIENCE_MS = 3000;
 
 function ask() {

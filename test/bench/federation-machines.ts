@@ -1,6 +1,6 @@
 /**
- * Clusters of several machines each, all played on this one: a machine is a network, processes and mounts of its own, with one node that runs
- * Pods as processes. Each cluster has a switch, and a router joins the switches.
+ * Simulates several multi-machine clusters on this machine. Each machine has its own network, PID and mount namespaces,
+ * and one node that runs Pods as processes. Each cluster has a switch, and a router connects the switches.
  *
  *   a1 a2 a3 ── a ─┐
  *   b1 b2 b3 ── b ─┼─ router (the network in which this program runs)
@@ -22,9 +22,9 @@ export interface PlayedCluster {
   name: string;
   kubectl: (...args: string[]) => Promise<Output>;
   apply: (yaml: string) => Promise<Output>;
-  /** A command on its first machine. */
+  /** Runs a `kontiki` command on the cluster's first machine. */
   kontiki: (...args: string[]) => Promise<Output>;
-  /** All its machines lose their power, and get it again. */
+  /** Cuts the power of all the cluster's machines. `powerOn` restores it. */
   powerOff: () => Promise<void>;
   powerOn: () => void;
 }
@@ -42,22 +42,22 @@ const ip = (...args: string[]): void => void execFileSync('ip', args, { stdio: '
 export async function playClusters(options: ClustersOptions): Promise<PlayedCluster[]> {
   execFileSync('sh', ['-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward']);
   const clusters: PlayedCluster[] = [];
-  // One after the other, as the nodes of each: all at once would only keep each other from starting.
+  // Clusters and their nodes start one at a time, because starting together would only slow them all down.
   for (const [i, name] of options.names.entries()) clusters.push(await playCluster(options, name, i + 1));
   return clusters;
 }
 
-/** Packets between this cluster and the others are lost. */
+/** Drops all packets between this cluster and the others. */
 export function cutOff(cluster: PlayedCluster): void {
   const bridge = bridgeOf(cluster.name);
-  // Where the kernel shows bridged packets to this hook, those inside of the cluster come by, too.
+  // Some kernels also pass bridged packets through this hook, so the rules must let traffic inside the cluster pass.
   const rules = `iifname "${bridge}" oifname != "${bridge}" drop; iifname != "${bridge}" oifname "${bridge}" drop;`;
   nft(`table ip ${OFF} { chain f { type filter hook forward priority 0; ${rules} }; }`);
 }
 
 export const heal = (): void => nft(`table ip ${OFF}\ndelete table ip ${OFF}`);
 
-/** Not by PATH: npm puts another program of this name there. */
+/** Runs nft without searching PATH, where npm puts another program of the same name. */
 const nft = (text: string): void => void execFileSync(findProgram('nft') ?? 'nft', ['-f', '-'], { input: `${text}\n` });
 
 interface Machine {
@@ -158,13 +158,13 @@ function machineOf({ directory, name, address, bridge, router }: Plug): Machine 
         '--config',
         join(files, 'node.yaml'),
       ];
-      // The shell stays, and takes in processes that lose their parent.
+      // The shell keeps running as PID 1 and adopts orphaned processes.
       const script = `hostname ${name}; mount -t tmpfs tmpfs /run && mkdir /run/netns && "$@"; exit $?`;
       const unshare = 'unshare --mount --uts --pid --fork --mount-proc --kill-child sh -c'.split(' ');
       init = spawn('nsenter', [`--net=/run/netns/${name}`, ...unshare, script, 'sh', ...node], {
         cwd: PROJECT,
         stdio: ['ignore', log, log],
-        // The kernel divides processor time among sessions, and a machine has processors of its own.
+        // The kernel shares CPU time between sessions, so a separate session models a machine with its own CPUs.
         detached: true,
       });
       closeSync(log);
@@ -172,7 +172,7 @@ function machineOf({ directory, name, address, bridge, router }: Plug): Machine 
     async off() {
       if (init === undefined) return;
       const gone = once(init, 'exit');
-      // First the cable: nothing says goodbye.
+      // Removes the network link first, so that no connection is closed cleanly.
       ip('link', 'del', `p-${name}`);
       init.kill('SIGKILL');
       await gone;

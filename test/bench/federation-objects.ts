@@ -1,6 +1,7 @@
 /**
- * What 1,000 objects that run in ten clusters cost the leader of the cluster that leads their federation: a round in which nothing has
- * changed, one after the change of one object, and the longest turn of the event loop. The other clusters are records only.
+ * Measures what 1,000 objects that run in ten clusters cost the leader node of the federation's leading cluster: a
+ * round without changes, a round after one object changed, and the longest event-loop turn. The other clusters exist
+ * only as records.
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
@@ -71,7 +72,7 @@ const federation: Federation = {
   onStream: () => undefined,
 };
 
-/** The clusters tell that all of their replicas answer. */
+/** Writes the records in which the other clusters report that all of their replicas are available. */
 async function answer(placements: Iterable<[string, PlacementRecord]>, generation: number): Promise<void> {
   for (const [key, { uid, shares }] of placements) {
     const told = Object.entries(shares).filter(([cluster]) => cluster !== 'c0');
@@ -90,7 +91,7 @@ async function answer(placements: Iterable<[string, PlacementRecord]>, generatio
         return { conditions: [], operations: [putRecord(`${SHARES}${cluster}/${key}`, share)] };
       }),
     );
-    // This is the work of other clusters: it is not to count as a long turn.
+    // Yields, because this is the other clusters' work and must not count as a long turn.
     await new Promise<void>((resolve) => void setImmediate(resolve));
   }
 }
@@ -100,7 +101,7 @@ const cpuMs = (): number => {
   return (user + system) / 1000;
 };
 
-/** Processor time for each second, and the most that one turn took. */
+/** Prints the CPU time per second and the longest single event-loop turn. */
 async function measure(title: string, disturb: (i: number) => Promise<void> | undefined): Promise<void> {
   let longest = 0;
   let last = 0;

@@ -1,4 +1,7 @@
-/** The clusters of `bench -- federation`, what happens to them, and the tables. Run by federation.ts on a machine of its own. */
+/**
+ * The clusters of `bench -- federation`, the failures injected into them, and the result tables. federation.ts runs
+ * this in its own namespaces.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,9 +18,9 @@ const REPLICAS = 6;
 const URL_OF_WEB = 'http://web.default.svc.clusterset.local/';
 const LOOK_MS = 200;
 const WAIT_MS = 60_000;
-/** Until all is as it was, for the next part. */
+/** The pause that lets the clusters recover before the next part. */
 const CALM_MS = 5_000;
-/** Requests are over when their client has lost its patience. */
+/** The time after which every request of a client has completed or timed out. */
 const PATIENCE_MS = 4_000;
 
 const WEB = `
@@ -131,7 +134,7 @@ async function federate(all: PlayedCluster[]): Promise<void> {
     );
 }
 
-/** Until so many Pods are ready in each of the clusters; returns seconds. */
+/** Waits until each cluster has the given number of ready Pods, and returns the seconds since `sinceMs`. */
 async function untilReady(sinceMs: number, wanted: [PlayedCluster, number][]): Promise<number> {
   await eventually(`the Pods of ${wanted.map(([{ name }]) => name).join(', ')}`, WAIT_MS, async () => {
     const counts = await Promise.all(wanted.map(async ([cluster, count]) => (await ready(cluster)) === count));
@@ -140,7 +143,10 @@ async function untilReady(sinceMs: number, wanted: [PlayedCluster, number][]): P
   return (Date.now() - sinceMs) / 1000;
 }
 
-/** What the client of a cluster has seen since then, until it has lost its patience with the last request. */
+/**
+ * Summarizes the requests of a cluster's client between the two times, after waiting for the last one to complete or
+ * time out.
+ */
 async function seen(cluster: string, fromMs: number, toMs: number): Promise<(string | number)[]> {
   await sleep(PATIENCE_MS);
   const all = asked(cluster).filter(({ at }) => at >= fromMs && at <= toMs);
@@ -151,7 +157,7 @@ async function seen(cluster: string, fromMs: number, toMs: number): Promise<(str
   return [String(all.length), String(failed.length), failed.length === 0 ? '-' : lastBad, String(slowest)];
 }
 
-/** Seconds until a request is answered that began after `sinceMs`, at a client of `cluster`. */
+/** Returns the seconds until the client in `cluster` gets a response to a request that began after `sinceMs`. */
 async function untilAnswered(cluster: string, sinceMs: number): Promise<number> {
   for (const endMs = Date.now() + WAIT_MS; Date.now() < endMs; await sleep(LOOK_MS)) {
     const times = asked(cluster).flatMap(({ at, ms, who }) => (at >= sinceMs && who !== undefined ? [at + ms] : []));
@@ -193,7 +199,7 @@ async function outage({ lost, left, clients, begin, end }: Outage): Promise<void
   for (const cells of rows) row(cells);
 }
 
-/** The cluster that leads the federation. If that is `one`, it is cut off until another leads. */
+/** Returns the cluster that leads the federation. If that is `one`, it is partitioned until another cluster leads. */
 async function leaderBut(one: PlayedCluster, other: PlayedCluster): Promise<string> {
   const look = async (): Promise<string | false> => {
     const { leader } = await statusAt(other);
@@ -207,7 +213,7 @@ async function leaderBut(one: PlayedCluster, other: PlayedCluster): Promise<stri
   }
 }
 
-/** Two of three are off. */
+/** The part in which two of the three clusters are powered off. */
 async function alone(a: PlayedCluster, others: PlayedCluster[]): Promise<void> {
   const before = await ready(a);
   const beganMs = Date.now();
@@ -264,7 +270,7 @@ async function main(): Promise<void> {
   }
 }
 
-// Whoever waits for this benchmark has gone: the machine goes with it.
+// Exits, and so removes the namespaces, when the parent process that waits for this benchmark is gone.
 process.stdin.on('end', () => process.exit(1)).resume();
 try {
   await main();

@@ -1,14 +1,15 @@
 /**
- * `npm run bench -- federation`: three clusters of three nodes each, with a Service that runs in two of them. A cluster loses its power, the
- * one that leads the federation is cut off, and two of three are off, while Pods ask the Service by its name `…svc.clusterset.local`. Shows
- * how long that takes and what fails; asserts nothing. Needs root.
+ * `npm run bench -- federation` runs three clusters of three nodes each, with a Service in two of them. While Pods
+ * request the Service by its name `…svc.clusterset.local`, one cluster loses power, the federation's leader is
+ * partitioned, and two of three clusters are powered off. It prints how long recovery takes and what fails, and asserts
+ * nothing. Needs root.
  */
 import { fileURLToPath } from 'node:url';
 import { runOnOwnMachine, whyNoMachine } from './own-machine.ts';
 
 export const FEDERATION_PARTS = ['off', 'cut', 'alone'] as const;
 
-/** What federation-world.ts is given. */
+/** The options passed to federation-world.ts. */
 export interface FederationTask {
   parts: readonly string[];
   graceMs: number;

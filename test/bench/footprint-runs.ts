@@ -1,4 +1,7 @@
-/** The part of footprint.ts that has a machine of its own: footprint-runs.ts FILE DIRECTORY. */
+/**
+ * The part of the footprint benchmark (footprint.ts) that runs in its own namespaces. Usage: footprint-runs.ts FILE
+ * DIRECTORY.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -8,7 +11,7 @@ import { median, memoryMb, row, titles } from './load.ts';
 import { cpuOf, othersCpuSeconds, processesOf, sharedMemoryOf } from './processes.ts';
 
 const HELPS = 7;
-/** A node that has just started still has some work. */
+/** How long to wait before idle measurements, because a node still has work to do just after it starts. */
 const SETTLE_MS = 60_000;
 const EARLY_MS = 10_000;
 const IDLE_SECONDS = 60;
@@ -19,7 +22,9 @@ process.stdin.on('end', () => process.exit(1)).resume();
 
 interface Timed {
   seconds: number;
-  /** Processor time of all that ran meanwhile: on a shared machine the better figure. */
+  /**
+   * The CPU time of all processes that ran meanwhile. On a shared machine this is more reliable than the elapsed time.
+   */
   cpuSeconds: number;
   stdout: string;
 }
@@ -32,7 +37,7 @@ async function timed(...args: string[]): Promise<Timed> {
   return { seconds, cpuSeconds: othersCpuSeconds() - cpuBefore, stdout };
 }
 
-/** `goal` is the most that is right. */
+/** Prints one result. `goal` is the largest value that passes. */
 function show(what: string, value: number, { cpuSeconds, goal }: { cpuSeconds?: number; goal?: number } = {}): void {
   const outcome = goal === undefined ? '' : value <= goal ? 'PASS' : 'MISSED';
   row([what, value, cpuSeconds ?? '', goal === undefined ? '' : String(goal), outcome]);
@@ -85,7 +90,7 @@ const others = new Set(processesOf());
 await timed('join', target, '--agent', '--data', c, '--name', 'c', '--port', '6643', ...common);
 const agent = processesOf().filter((pid) => !others.has(pid));
 await sleep(SETTLE_MS);
-// On a machine of its own it shares the program with no server.
+// Stops the servers, because an agent on its own machine would not share the program's pages with them.
 for (const data of [b, a]) await timed('down', '--data', data);
 show('idle agent: memory of all its processes, MB', sharedMemoryOf(agent), { goal: 80 });
 process.exit(0);

@@ -1,4 +1,4 @@
-/** What a small team gets from `npm run build`: how large the files are, how fast a node starts and joins, what it costs idle. */
+/** Measures the output of `npm run build`: the file sizes, how fast a node starts and joins, and its idle cost. */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** Unary calls of gRPC. */
+/** A minimal gRPC client for unary calls. */
 import { Http2Connection } from './http2.ts';
 
 export class GrpcConnection {
@@ -10,18 +10,24 @@ export class GrpcConnection {
     this.#scheme = tls ? 7 : 6;
   }
 
-  /** With `tls`, whatever certificate the server has is taken: it made it itself (`etcd --auto-tls`). */
+  /**
+   * Connects to a server. With `tls`, any certificate is accepted, because the server signs its own (`etcd
+   * --auto-tls`).
+   */
   static async open(port: number, { tls = false } = {}): Promise<GrpcConnection> {
     return new GrpcConnection(await Http2Connection.open(port, tls ? 'any' : undefined), tls);
   }
 
-  /** The answer's protobuf bytes. Rejects when there is none: a refusal comes as trailers alone, without a message. */
+  /**
+   * Makes a call and returns the response's protobuf bytes. Rejects if there is no message, because an error arrives as
+   * trailers only.
+   */
   async unary(path: string, request: Buffer): Promise<Buffer> {
     const message = Buffer.allocUnsafe(5 + request.length);
     message.writeUInt8(0, 0);
     message.writeUInt32BE(request.length, 1);
     message.set(request, 5);
-    // POST, with the type and `te` that gRPC asks for.
+    // Sends a POST with the content type and the `te` header that gRPC requires.
     const { body } = await this.#connection.ask(
       path,
       () => [3, this.#scheme, [4, path], [31, 'application/grpc'], ['te', 'trailers']],

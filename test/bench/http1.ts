@@ -1,15 +1,18 @@
-/** A lean HTTP/1.1 client: one request in flight a connection. Node's own costs more than the server that is measured. */
+/**
+ * A minimal HTTP/1.1 client with one request in flight per connection. Node's own client costs more CPU than the server
+ * being measured.
+ */
 import { connect, type TLSSocket } from 'node:tls';
 
 export interface Tls {
-  /** Empty: whatever certificate is shown. */
+  /** The CA certificate. If it is empty, any server certificate is accepted. */
   ca: Buffer;
   cert: Buffer;
   key: Buffer;
 }
 
 const HEAD_END = Buffer.from('\r\n\r\n');
-/** JSON has no raw line ends of this kind, so nothing else in a chunked body looks like it. */
+/** The end of a chunked body. JSON contains no raw CRLF, so nothing else in the body can look like it. */
 const LAST_CHUNK = '\r\n0\r\n\r\n';
 
 interface Waiting {
@@ -23,7 +26,7 @@ export class Http1Connection {
   #head: Buffer | undefined;
   /** Bytes of the body still to come. */
   #left = 0;
-  /** The last bytes so far of a chunked body; undefined: none is being read. */
+  /** The most recent bytes of a chunked body, or undefined if none is being read. */
   #chunked: string | undefined;
   #status = 0;
 
@@ -36,7 +39,7 @@ export class Http1Connection {
     this.#socket.on('close', () => this.#fail(new Error('the connection closed')));
   }
 
-  /** Rejects for anything but a status below 300. */
+  /** Sends a request, and rejects unless the status is below 300. */
   send(method: string, path: string, body = ''): Promise<void> {
     const type = method === 'PATCH' ? 'application/merge-patch+json' : 'application/json';
     const length = body === '' ? '' : `content-type: ${type}\r\ncontent-length: ${Buffer.byteLength(body)}\r\n`;

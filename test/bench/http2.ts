@@ -1,7 +1,8 @@
 /**
- * An HTTP/2 client, in clear text or over TLS, that costs little: fixed header blocks, no HPACK state, one write a turn. Node's own http2 costs
- * so much per request that it, and not the server, would be measured. RFC 9113 as far as a peer that behaves needs it; anything unexpected ends
- * the connection.
+ * A low-overhead HTTP/2 client, in clear text or over TLS, with fixed header blocks, no HPACK state and one write per
+ * event-loop turn. Node's own http2 costs so much per request that the benchmark would measure it instead of the
+ * server. It implements only as much of RFC 9113 as a well-behaved peer needs, and closes the connection on anything
+ * unexpected.
  */
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -13,10 +14,10 @@ const END_HEADERS = 4;
 const ACK = 1;
 const WINDOW_MAX = 2 ** 31 - 1;
 const EMPTY = Buffer.alloc(0);
-/** Header blocks that are kept: those of requests that come again and again. */
+/** The maximum number of cached header blocks for repeated requests. */
 const BLOCKS_MAX = 1000;
 
-/** The data of an answer; `isGood`: its status is below 300. */
+/** The body of a response. `isGood` is true if its status is below 300. */
 interface Answer {
   isGood: boolean;
   body: Buffer;
@@ -27,7 +28,7 @@ interface Call {
   isGood: boolean;
   data: Buffer[];
 }
-/** RFC 7541: a number is the place of a name, or of a name with its value, in the static table. */
+/** A header in HPACK terms (RFC 7541). A number is the static table index of a name, or of a name with its value. */
 type Header = number | [name: number | string, value: string];
 
 export class Http2Connection {
@@ -39,12 +40,12 @@ export class Http2Connection {
   #received: Buffer = EMPTY;
   #consumed = 0;
   #window = 65_535;
-  /** What the server's window does not take yet. */
+  /** The requests that wait for space in the server's flow control window. */
   #blocked: { stream: number; body: Buffer; headers: Buffer }[] = [];
   #out: Buffer[] = [];
   #closed: Error | undefined;
 
-  /** `tls`: `any` takes whatever certificate the server has. Requests may be made at once. */
+  /** With `tls` set to `any`, any server certificate is accepted. Requests may be sent immediately. */
   constructor(port: number, tls?: Tls | 'any') {
     const to = { host: '127.0.0.1', port };
     const trust = tls === 'any' ? { rejectUnauthorized: false } : tls;
@@ -55,7 +56,7 @@ export class Http2Connection {
     socket.on('data', (bytes: Buffer) => this.#take(bytes));
     socket.on('error', (error) => this.#end(error));
     socket.on('close', () => this.#end(new Error('the connection closed')));
-    // HEADER_TABLE_SIZE 0: the server sends no header that has to be remembered.
+    // HEADER_TABLE_SIZE 0 keeps the server from using the dynamic header table.
     const settings = [
       [1, 0],
       [2, 0], // ENABLE_PUSH
@@ -66,7 +67,7 @@ export class Http2Connection {
     this.#write(frame(FRAME.windowUpdate, 0, 0, uint32(WINDOW_MAX - 65_535)));
   }
 
-  /** Resolves when the server is there. */
+  /** Opens a connection and resolves once it is established. */
   static async open(port: number, tls?: Tls | 'any'): Promise<Http2Connection> {
     const connection = new Http2Connection(port, tls);
     const socket: Socket | TLSSocket = connection.#socket;
@@ -76,7 +77,7 @@ export class Http2Connection {
     return connection;
   }
 
-  /** `key`: of the same headers. */
+  /** Sends a request. `key` identifies the headers, whose encoded block is cached under it. */
   ask(key: string, headers: () => Header[], body: Buffer): Promise<Answer> {
     if (this.#closed) return Promise.reject(this.#closed);
     let block = this.#blocks.get(key);
@@ -94,7 +95,7 @@ export class Http2Connection {
     return promise;
   }
 
-  /** A request as client-go sends it, whose answer nobody reads. Rejects for anything but a status below 300. */
+  /** Sends a request as client-go does and discards the response body. Rejects unless the status is below 300. */
   async send(method: 'GET' | 'POST' | 'PATCH', path: string, body = ''): Promise<void> {
     const bytes = body === '' ? EMPTY : Buffer.from(body);
     const { isGood } = await this.ask(`${method} ${path} ${bytes.length}`, () => headersOf(method, path, bytes), bytes);
@@ -203,7 +204,7 @@ function headersOf(method: 'GET' | 'POST' | 'PATCH', path: string, body: Buffer)
   ];
 }
 
-/** Literals are not indexed, and not compressed. None is longer than 126 bytes. */
+/** Encodes a header. Literals are neither indexed nor compressed, and must not exceed 126 bytes. */
 function encoded(header: Header): Buffer {
   if (typeof header === 'number') return Buffer.from([0x80 | header]);
   const [name, value] = header;
@@ -212,7 +213,10 @@ function encoded(header: Header): Buffer {
   return Buffer.from([...place, ...text(value)]);
 }
 
-/** The status comes first, behind changes of the table's size: 200, 204 and 206 as their places, others as text, which may be compressed. */
+/**
+ * Checks for a 2xx status, which is the first header after any table size updates. 200, 204 and 206 are static table
+ * indexes, and other statuses are literals that may be Huffman-coded.
+ */
 function hasGoodStatus(block: Buffer): boolean {
   const from = block.findIndex((byte) => (byte & 0xe0) !== 0x20);
   const [first = 0, length = 0, value = 0] = block.subarray(from, from + 3);

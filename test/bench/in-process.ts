@@ -1,4 +1,7 @@
-/** One process, three replicas on real disks and real links: no client, no second process. Labelled so. */
+/**
+ * Benchmarks three replicas in one process, on real disks and real links but without a client process. The output is
+ * labelled accordingly.
+ */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,6 +1,7 @@
 /**
- * The second table of `npm run bench -- ingress`: what a change costs a node and its proxy, by the number of Ingresses. Each change is a new
- * site with its own host, Service and Pod; it counts until the site answers. The proxy runs as a node starts it.
+ * The second table of `npm run bench -- ingress`: what a change costs a node and its proxy, by the number of Ingresses.
+ * Each change adds a site with its own host, Service and Pod, and is measured until the site responds. The proxy runs
+ * as a node starts it.
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';

@@ -23,16 +23,16 @@ export interface Contender {
   name: string;
   http: number;
   https: number;
-  /** The process whose time counts. */
+  /** The process whose CPU time is measured. */
   pid: number;
   child: ChildProcess;
 }
 
 export interface World {
   directory: string;
-  /** The port of the page that they all lead to. */
+  /** The port of the backend that all proxies forward to. */
   page: number;
-  /** Prefixes of paths; all lead to the page. */
+  /** The path prefixes to route. All of them lead to the backend. */
   paths: readonly string[];
   certificatePem: string;
   keyPem: string;
@@ -71,7 +71,7 @@ async function startWithPage(world: World): Promise<Contender> {
   return started;
 }
 
-/** Resolves when requests are handled by the changed table. */
+/** Sends a route change to the proxy, and resolves once requests use the changed table. */
 export async function change({ child }: Contender, what: Change): Promise<void> {
   child.send({ type: 'change', change: what } satisfies ToProxy);
   for (;;) {
@@ -80,15 +80,15 @@ export async function change({ child }: Contender, what: Change): Promise<void> 
   }
 }
 
-/** Without a table. */
+/** Starts Kontiki's proxy without a routing table. */
 export async function startKontiki({ directory }: Pick<World, 'directory'>): Promise<Contender> {
   const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
-  // An installed package has its modules joined; this makes them so here, unless they are.
+  // Bundles the modules as in an installed package, unless that is already done.
   execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
   const joined = joinedFolder();
   const child = fork(main, ['ingress'], {
     execArgv: SMALL_FLAGS,
-    // As a node starts it.
+    // The same environment as when a node starts the proxy.
     env: {
       ...process.env,
       ...MEMORY_SETTINGS,

@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- ingress`: GET of a page through the proxy for traffic from outside, beside nginx and HAProxy where they are
- * installed, each with one thread. What counts is the processor time of a request, compared with nginx in the same run: the proxies
- * take turns in short rounds, so that other programs on the machine disturb all of them alike. A second table shows what a change of the routes
- * costs. Shows; asserts nothing.
+ * `npm run bench -- ingress` measures GETs of a page through the ingress proxy, compared with nginx and HAProxy where
+ * they are installed, each with one thread. The main result is the CPU time per request relative to nginx in the same
+ * run. The proxies alternate in short rounds, so that background load affects all of them equally. A second table shows
+ * the cost of a route change. It prints results and asserts nothing.
  */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -16,9 +16,9 @@ import { ingressChanges } from './ingress-changes.ts';
 import { exactCpuSeconds, median, memoryMb, row, titles } from './load.ts';
 
 const CONNECTIONS = 32;
-/** V8 has compiled the proxy then. */
+/** The number of warm-up requests after which V8 has compiled the proxy. */
 const WARM_REQUESTS = { '1 KB': 15_000, '1 MB': 100 };
-/** Of all rounds of a proxy the median counts. */
+/** The number of rounds per proxy. Their median is reported. */
 const ROUNDS = { quick: 5, whole: 15 };
 const END = Buffer.from('END');
 const SIZES = { '1 KB': 1024, '1 MB': 1024 ** 2 };
@@ -30,7 +30,7 @@ interface Load {
   size: keyof typeof SIZES;
   isSecure: boolean;
   routes: 1 | 10_000;
-  /** The requests of a round. */
+  /** The number of requests in a round. */
   count: number;
 }
 
@@ -95,7 +95,7 @@ async function comparePages(port: number, quick: boolean): Promise<void> {
 }
 
 async function stop({ child }: Contender): Promise<void> {
-  // Kontiki ends with its node, and keeps its compiled code then.
+  // Kontiki's proxy exits when its node disconnects, and saves its compile cache then.
   if (child.connected) child.disconnect();
   else child.kill('SIGKILL');
   await once(child, 'exit');
@@ -134,7 +134,7 @@ async function compare(contenders: readonly Contender[], load: Load, rounds: num
   }
 }
 
-/** Each connection has one request under way. */
+/** Sends `count` requests, with one in flight per connection. */
 async function ask({ http, https }: Contender, { size, isSecure, routes }: Load, count: number): Promise<void> {
   let asked = 0;
   const request = (): string =>

@@ -41,7 +41,7 @@ export interface KontikiCluster {
   close: () => Promise<void>;
 }
 
-/** `checkout`: where the program is that runs the nodes; by default this one. */
+/** Starts the cluster. `checkout` is the folder of the program that runs the nodes, and defaults to this checkout. */
 export async function startKontiki(
   directory: string,
   port: number,
@@ -120,7 +120,7 @@ export async function startKontiki(
       throw new Error('Kontiki did not become ready');
     },
     async close() {
-      await run('down').catch(() => undefined); // Some may be down already.
+      await run('down').catch(() => undefined); // Some nodes may be down already.
       for (const pid of shape.nodes.map(({ name }) => runningPid(layout, name))) {
         if (pid !== undefined) process.kill(pid, 'SIGKILL');
       }

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- kubernetes`: the same load on a real Kubernetes control plane (three members of etcd, no rate limits) and on
- * three servers of Kontiki, one after the other. Deployments of 100 Pods with a Service each start on fake nodes and are replaced,
- * while another client writes. Shows; asserts nothing.
+ * `npm run bench -- kubernetes` runs the same load first on a real Kubernetes control plane (three etcd members, no
+ * rate limits) and then on three Kontiki servers. Deployments of 100 Pods, each with a Service, start on fake nodes and
+ * are replaced while another client writes. It prints results and asserts nothing.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Node } from '#src/api/objects/node.ts';
@@ -31,19 +31,22 @@ interface Load {
   rows: string[];
   /** Kontiki's setting `controllers.process`. */
   controllerProcess: string;
-  /** Of Kontiki. One server has the machine to itself, as on separate machines, but replicates nothing. */
+  /**
+   * The number of Kontiki servers. A single server has the machine to itself, as it would on separate machines, but
+   * replicates nothing.
+   */
   servers: number;
 }
 
-/** The cells of one column, by the titles of their rows. */
+/** The cells of one column, keyed by row title. */
 type Figures = Map<string, string | number>;
 
-/** `only` names sides and rows. Where it names no side, or no row, all are played. */
+/** Runs the benchmark. `only` selects control planes and rows. If it names none of either, all of those are run. */
 export async function kubernetesBench({ only, ...size }: Omit<Load, 'rows'> & { only: string[] }): Promise<void> {
   const { nodes, pods } = size;
   if (!(pods > 0 && pods % PODS_A_DEPLOYMENT === 0))
     throw new Error(`--pods is ${pods}; give a multiple of ${PODS_A_DEPLOYMENT}`);
-  // A rollout has a quarter more Pods for a while, and a node takes 110.
+  // A rollout temporarily has 25% more Pods, and a node holds at most 110.
   const nodesMin = Math.ceil((1.25 * pods) / 110);
   if (!(Number.isInteger(nodes) && nodes >= nodesMin))
     throw new Error(`--nodes is ${nodes}; ${pods} Pods need at least ${nodesMin}`);
@@ -90,7 +93,7 @@ async function measure(plane: Plane, { nodes: count, pods, createsMs, rows }: Lo
     note(`${title}: another write, p50 / p99 / most ms`, waits.join(' / '));
   }
 
-  /** A long run shows its figures as they come. */
+  /** Records a figure and prints it at once, so that a long run shows progress. */
   function note(title: string, figure: string | number): void {
     figures.set(title, figure);
     console.error(`    ${title}: ${typeof figure === 'number' ? figure.toFixed(1) : figure}`);
@@ -133,7 +136,7 @@ async function measure(plane: Plane, { nodes: count, pods, createsMs, rows }: Lo
   }
 }
 
-/** Controllers make the namespace's ServiceAccount, and remove the taints of new nodes. */
+/** Waits until the controllers have created the namespace's ServiceAccount and removed the taints of new nodes. */
 async function untilSettled(connection: Connection): Promise<void> {
   for (const endMs = performance.now() + PHASE_MS_MAX; performance.now() < endMs;) {
     await sleep(2000);

@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- lab [--quick]`: how fast the laboratory is. Leaders of five members die once every half second of virtual time,
- * on all cores: runs, failures and virtual seconds for each real one. On a busy machine only the last figure says something: what two
- * free cores would do, by the processor time of the workers, starts included.
+ * `npm run bench -- lab [--quick]` measures the speed of the simulator on all cores. The leader of five members crashes
+ * every half second of virtual time, and the benchmark reports runs, failures and virtual seconds per real second. On a
+ * busy machine only the last figure is meaningful: it estimates what two idle cores would do, from the workers' CPU
+ * time including startup.
  */
 import { availableParallelism } from 'node:os';
 import { playAll } from '#src/cli/lab/workers.ts';
@@ -12,7 +13,7 @@ import { row } from './load.ts';
 
 const FAILURES_A_RUN = 100;
 const EVERY_MS = 500;
-/** The project's goal on two cores: so many failures in a minute. */
+/** The project's goal, in simulated failures per minute on two cores. */
 const GOAL = 10_000;
 
 export async function labBench({ quick }: { quick: boolean }): Promise<void> {

@@ -1,4 +1,7 @@
-/** A closed loop of clients for a while, what they saw, what processes cost, and rows of a table. */
+/**
+ * Benchmark helpers: a closed-loop load generator with its statistics, the CPU and memory use of processes, and table
+ * output.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 
 export interface LoadResult {
@@ -18,7 +21,7 @@ export function median(values: number[]): number {
   return percentile(values, 0.5);
 }
 
-/** `clients` at once, each with one operation in flight, for `durationMs`. */
+/** Runs `clients` concurrent clients for `durationMs`, each with one operation in flight. */
 export async function closedLoop(
   clients: number,
   durationMs: number,
@@ -37,7 +40,7 @@ export async function closedLoop(
           now = performance.now();
           times.push(now - began);
         } catch {
-          failed += 1; // Counted and shown; a benchmark of failures would be none.
+          failed += 1; // Failures are counted and shown, because a benchmark of failing requests would be meaningless.
           now = performance.now();
         }
       }
@@ -60,14 +63,17 @@ export function memoryMb(pid: number): number {
 /** User and system time of a process so far. */
 export const cpuSeconds = (pid: number): number => ticksOf(pid, 2) / 100;
 
-/** The same in nanosecond steps, for measurements of less than a second. It counts the threads that the process has now. */
+/**
+ * Returns a process's CPU seconds with nanosecond resolution, for measurements under a second. It counts only the
+ * threads that exist now.
+ */
 export const exactCpuSeconds = (pid: number): number =>
   readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => {
     const [runNs] = readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ', 1);
     return sum + Number(runNs) / 1e9;
   }, 0);
 
-/** And of those that it has started and seen end. */
+/** Returns the CPU seconds of a process, including its exited children. */
 export const cpuSecondsWithChildren = (pid: number): number => ticksOf(pid, 4) / 100;
 
 function ticksOf(pid: number, counters: number): number {

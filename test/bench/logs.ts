@@ -18,7 +18,7 @@ import { steadyAt } from '#test/support/clock-reading.ts';
 
 const CONTAINERS = 100;
 const BATCH = 1000;
-/** Lines of a quiet Pod: one for each probe. */
+/** The interval between the log lines of a quiet Pod, which writes one per probe. */
 const QUIET_MS = 10_000;
 const DAY_MS = 86_400_000;
 

@@ -1,7 +1,7 @@
 /**
- * Loaded into the nodes of a benchmark (NODE_OPTIONS=--import): the most CPU time that one turn of the event loop took.
- * CPU time and not wall time, so that a machine with other work does not count as a blocked loop. Written to
- * KT_LOOP_PROBE/PID at SIGUSR2, and begun anew.
+ * Loaded into the nodes of a benchmark (NODE_OPTIONS=--import) to record the most CPU time that one event-loop turn
+ * took. It uses CPU time instead of wall time, so that background load does not look like a blocked loop. On SIGUSR2
+ * the value is written to KT_LOOP_PROBE/PID and reset.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

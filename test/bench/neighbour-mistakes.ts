@@ -13,17 +13,17 @@ export interface Neighbour {
   admin: ApiCaller;
   /** How the tenant reaches the API. */
   caller: Caller & { as: { token: string } };
-  /** A request of the tenant, who waits a moment after a refusal. */
+  /** Sends a request as the tenant, and pauses briefly if it is rejected. */
   ask: (method: string, path: string, body?: object) => Promise<void>;
   /** True until the time for the mistake is over. */
   isOn: () => boolean;
-  /** The part of the usual number of objects that is made. */
+  /** The fraction of the usual number of objects to create. */
   scale: number;
 }
 
 export interface Mistake {
   what: string;
-  /** Not measured. */
+  /** Setup that is not measured. */
   prepare?: (neighbour: Neighbour) => Promise<unknown>;
   play: (neighbour: Neighbour) => Promise<unknown>;
 }
@@ -34,7 +34,7 @@ const pathOf = ({ namespace }: Neighbour, plural: string, group = '/api/v1'): st
   `${group}/namespaces/${namespace}/${plural}`;
 const text = (kb: number): string => randomBytes(kb * 768).toString('base64');
 
-/** `clients` repeat `one`, until the time is over or it was done `most` times. */
+/** Runs `clients` concurrent loops of `one`, until the time is over or it has run `most` times. */
 function repeat(
   { isOn }: Neighbour,
   { clients, most = Infinity }: { clients: number; most?: number },

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- neighbours`: one tenant makes a mistake, while another writes and reads and nodes renew their Leases. Each mistake
- * is played on a new real Kubernetes control plane, and on three new servers of Kontiki. Shows; asserts nothing.
+ * `npm run bench -- neighbours`: one tenant makes a mistake, while another writes and reads and nodes renew their
+ * Leases. Each mistake runs on a new real Kubernetes control plane and on three new Kontiki servers. It prints results
+ * and asserts nothing.
  * Read next: neighbour-mistakes.ts, bystander.ts.
  */
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
@@ -30,7 +31,7 @@ const COLUMNS = [
   'peak memory, MB',
 ];
 
-/** `only` names sides and mistakes. Where it names no side, or no mistake, all are played. */
+/** Runs the benchmark. `only` selects control planes and mistakes. If it names none of either, all of those are run. */
 export async function neighboursBench({ quick, only }: { quick: boolean; only: string[] }): Promise<void> {
   const sides = SIDES.map((side) => side.toLowerCase());
   const known = [...sides, ...Object.keys(MISTAKES)];
@@ -109,13 +110,13 @@ function latencies(calls: Seen['write']): string {
   return [0.5, 0.99].map((share) => percentile(times, share).toFixed(0)).join(' / ');
 }
 
-/** A namespace, and the token of an account that may edit it. */
+/** Creates a namespace, and returns the token of a ServiceAccount that may edit it. */
 async function tenantOf(admin: ApiCaller, namespace: string): Promise<string> {
   const accounts = `/api/v1/namespaces/${namespace}/serviceaccounts`;
   await admin.must('POST', '/api/v1/namespaces', { metadata: { name: namespace } });
   await admin.must('POST', accounts, { metadata: { name: 'app' } });
   const rbac = `/apis/rbac.authorization.k8s.io/v1/namespaces/${namespace}`;
-  // The role `edit` of a new Kubernetes is empty until its controller has filled it.
+  // Uses its own Role, because the `edit` role of a new Kubernetes cluster is empty until its controller has filled it.
   const rules = [{ apiGroups: ['', 'apps'], resources: ['*'], verbs: ['*'] }];
   await admin.must('POST', `${rbac}/roles`, { metadata: { name: 'app' }, rules });
   await admin.must('POST', `${rbac}/rolebindings`, {
@@ -128,7 +129,7 @@ async function tenantOf(admin: ApiCaller, namespace: string): Promise<string> {
   return status.token;
 }
 
-/** The longest turn of any server since the last call (loop-probe.js). */
+/** Returns the longest event-loop turn of any server since the last call (loop-probe.js). */
 async function longestTurnMs({ probes, pids }: Plane): Promise<number | undefined> {
   if (probes === undefined) return undefined;
   rmSync(probes, { recursive: true, force: true });

@@ -1,4 +1,4 @@
-/** Pods of a benchmark, made and removed through the API, which tells by a watch how far they are. */
+/** Creates and removes a benchmark's Pods through the API, and tracks their progress with a watch. */
 import { Agent, request } from 'node:https';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Engine } from '#src/drivers/docker/engine.ts';
@@ -9,9 +9,9 @@ import { untilGone } from './engine-events.ts';
 const PODS = '/api/v1/namespaces/default/pods';
 
 export interface Pods {
-  /** Until all of them run. */
+  /** Creates the Pods and waits until all of them run. */
   start(names: string[], options?: { hostNetwork?: boolean }): Promise<void>;
-  /** Until the API and the engine have nothing of them. */
+  /** Deletes the Pods and waits until they are gone from both the API and the engine. */
   remove(names: string[]): Promise<void>;
 }
 
@@ -19,7 +19,7 @@ export function createPods(options: {
   kubeconfig: string;
   port: number;
   engine: Engine;
-  /** The node's, by which the engine knows its containers. */
+  /** The node's data directory, which identifies its containers in the engine. */
   directory: string;
   image: string;
   command: string[];
@@ -44,7 +44,7 @@ export function createPods(options: {
 
 interface Api {
   send(method: string, path: string, body?: object): Promise<void>;
-  /** Resolves when `isSo` has held for each of these Pods, told by a watch that is begun now. */
+  /** Starts a watch. `done` resolves when `isSo` has been true for each of these Pods. */
   until(names: string[], isSo: (type: string, pod: Pod) => boolean): Promise<{ done: Promise<void> }>;
 }
 
@@ -71,7 +71,7 @@ function connect(kubeconfig: string, port: number): Api {
         const waiting = new Set(names);
         const sent = request({ ...options, path: `${PODS}?watch=true&resourceVersion=0` }, (response) => {
           resolve({ done });
-          response.on('error', () => undefined); // Of the cut below.
+          response.on('error', () => undefined); // An error is expected when the watch is aborted below.
           let rest = '';
           response.setEncoding('utf8').on('data', (chunk: string) => {
             const lines = (rest + chunk).split('\n');

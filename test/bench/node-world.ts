@@ -1,4 +1,7 @@
-/** One part of `bench -- node`, run by node.ts, on a machine of its own if it may: the engine, the node, and the tables. */
+/**
+ * Runs one part of `bench -- node` for node.ts, in its own namespaces where possible. It starts the engine and the
+ * node, and prints the tables.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { freemem, tmpdir } from 'node:os';
@@ -19,9 +22,9 @@ import { SERVICE_LABEL, startSwarm, type Swarm } from './swarm.ts';
 
 const PORT = 27_443;
 const IMAGE = 'kontiki/demo';
-/** Ends when it is asked to: a removal is measured, not a grace period. */
+/** A container command that exits on SIGTERM, so that the benchmark measures removal and not a grace period. */
 const COMMAND = ['sh', '-c', 'trap exit TERM; sleep 6000 & wait'];
-/** How many at once, and how many rounds of it. */
+/** The loads to measure: how many containers start at once, and in how many rounds. */
 const SHAPES: { count: number; rounds: number; hostNetwork?: boolean }[] = [
   { count: 1, rounds: 3 },
   { count: 10, rounds: 3 },
@@ -29,18 +32,18 @@ const SHAPES: { count: number; rounds: number; hostNetwork?: boolean }[] = [
   { count: 10, rounds: 2, hostNetwork: true },
 ];
 const KILLS = 7;
-/** Between two kills, so that each finds the machine at rest. */
+/** The pause between two kills, so that the machine is idle before each. */
 const CALM_MS = 500;
 const IDLE_PODS = [0, 10, 100];
 const MANY_PODS = 100;
 const MANY_MEMORY_BYTES = 4 * 2 ** 30;
-/** V8 tidies up once, some seconds after the last work. */
+/** The wait before idle measurements, because V8 collects garbage once some seconds after the last work. */
 const SETTLE_MS = 12_000;
-/** It makes a network when it is there already. */
+/** The wait after Swarm starts, because it creates a network only after it is up. */
 const SWARM_SETTLE_MS = 4000;
 const BARS = { toDockerRun: 1.3, toSwarm: 0.75, replacedSeconds: 0.7 };
 const ENGINE_WAIT_MS = 30_000;
-/** Of what `docker run` has made. */
+/** The label on containers created by `docker run`. */
 const RAW_LABEL = `kontiki-bench=${process.pid}`;
 
 const [, , text = '{}', machine, cgroup = ''] = process.argv;
@@ -52,7 +55,7 @@ const isOwn = machine !== undefined;
 const directory = machine ?? mkdtempSync(join(tmpdir(), 'kt-bench-node-'));
 if (isOwn) {
   process.env['DOCKER_HOST'] = `unix://${directory}/docker.sock`;
-  // Whoever waits for this benchmark has gone: the machine goes with it.
+  // Exits, and so removes the namespaces, when the parent process that waits for this benchmark is gone.
   process.stdin.on('end', () => process.exit(1)).resume();
   await startEngine();
 }
@@ -62,7 +65,7 @@ const docker = engine.calls;
 interface World {
   pods: Pods;
   swarm: Swarm | undefined;
-  /** Of the node. */
+  /** The pid of the node. */
   pid: number;
 }
 
@@ -71,7 +74,7 @@ async function startEngine(): Promise<void> {
   const network = '--iptables=false --ip6tables=false --ip-forward=false --userland-proxy=false';
   const options = [...places, ...network.split(' '), '--cgroup-parent', `/${cgroup}`, '--log-level', 'error'];
   const child = spawn('dockerd', ['-H', process.env['DOCKER_HOST'] ?? '', ...options], { stdio: 'ignore' });
-  child.on('error', () => undefined); // Told below, as one that does not answer.
+  child.on('error', () => undefined); // A failed start is reported below, as an engine that does not respond.
   const untilMs = performance.now() + ENGINE_WAIT_MS;
   for (;;) {
     try {
@@ -88,7 +91,10 @@ const data = join(directory, 'data');
 const kontiki = async (...args: string[]): Promise<unknown> =>
   await run(process.execPath, ['src/main.ts', ...args, '--data', data], { cwd: project });
 
-/** A node whose image is made; and Swarm beside it, unless it would be one more that is never idle. */
+/**
+ * Starts a node and builds its image. Also starts Swarm, unless its background activity would disturb an idle
+ * measurement.
+ */
 async function startWorld(): Promise<World> {
   await kontiki('up', '--detach', '--nodes', '1', '--runtime', 'docker', '--port', String(PORT));
   const { pid } = JSON.parse(readFileSync(join(data, 'n1.pid'), 'utf8')) as { pid: number };
@@ -112,7 +118,7 @@ async function seconds(work: () => Promise<unknown>): Promise<number> {
 const verdict = (value: number, most: number): string =>
   `${value.toFixed(2)} ${value <= most ? 'PASS' : 'MISSED'} (<= ${most})`;
 
-/** One way to have containers. */
+/** One of the compared ways to run containers. */
 interface Side {
   start(name: string, count: number, hostNetwork: boolean): Promise<unknown>;
   remove(name: string, count: number): Promise<unknown>;
@@ -121,7 +127,7 @@ interface Side {
 interface Cost {
   start: number[];
   remove: number[];
-  /** For one. */
+  /** The CPU time per container in each round. */
   cpuMs: number[];
 }
 
@@ -201,7 +207,10 @@ async function restarts({ pods, swarm }: World): Promise<void> {
   await swarm.remove('killed');
 }
 
-/** Those with all of the labels, each once; its successor has the same value of `key`. */
+/**
+ * Kills each container that has all of the labels, and returns the times until it is replaced. A replacement has the
+ * same value of the label `key`.
+ */
 async function killEach(label: string[], key: string): Promise<number[]> {
   const victims = await docker.listContainers({ filters: { label } });
   const times: number[] = [];
@@ -241,10 +250,13 @@ async function idle({ pods, pid }: World): Promise<void> {
   }
 }
 
-/** A machine of its own ends with this program, and all that is on it. */
+/**
+ * Removes the node and leftover containers. That is unnecessary in separate namespaces, where everything ends with this
+ * program.
+ */
 async function cleanUp(): Promise<void> {
   if (isOwn) return;
-  await kontiki('down').catch(() => undefined); // It may never have come up.
+  await kontiki('down').catch(() => undefined); // The node may never have started.
   const left = await docker.listContainers({ all: true, filters: { label: [RAW_LABEL] } });
   await Promise.all(left.map(({ Id }) => docker.getContainer(Id).remove({ force: true })));
   rmSync(directory, { recursive: true, force: true });

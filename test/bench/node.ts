@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- node`: Pods on a node with Docker, beside `docker run` and Docker Swarm on the same engine: from create to
- * Running and to their end, after a kill, and what they cost while nothing happens. Shows; asserts nothing.
- * With root the engine is one of its own; otherwise it is the one at hand, without Swarm, which would change it.
+ * `npm run bench -- node` compares Pods on a Docker node with `docker run` and Docker Swarm on the same engine: the
+ * time to start, to remove and to recover from a kill, and the idle cost. It prints results and asserts nothing. As
+ * root it starts its own engine. Otherwise it uses the existing engine and skips Swarm, which would reconfigure it.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +10,7 @@ import { runOnOwnMachine, whyNoMachine } from './own-machine.ts';
 
 export const NODE_PARTS = ['starts', 'restart', 'idle'] as const;
 
-/** What node-world.ts is given. */
+/** The options passed to node-world.ts. */
 export interface NodeTask {
   part: (typeof NODE_PARTS)[number];
   quick: boolean;
@@ -18,7 +18,7 @@ export interface NodeTask {
 
 export interface NodeBenchOptions {
   quick: boolean;
-  /** All, when empty. */
+  /** The parts to run. Empty means all. */
   only: string[];
 }
 

@@ -1,5 +1,5 @@
 /**
- * The client that writes while a rollout goes on. It has a thread of its own: otherwise its times would include the wait for
+ * A client that writes during a rollout. It runs in its own thread, so that its latencies do not include waiting for
  * the fake nodes.
  */
 import { once } from 'node:events';
@@ -9,11 +9,11 @@ import { patientSender, type Target } from './patient-sender.ts';
 
 const PAUSE_MS = 50;
 
-/** Enough to reach the leader and the followers. */
+/** The number of connections, enough to reach both the leader and the followers. */
 const CONNECTIONS = 12;
 
 interface Setup extends Target {
-  /** Of a ConfigMap that exists. */
+  /** The path of an existing ConfigMap to write to. */
   path: string;
 }
 
@@ -22,12 +22,15 @@ interface Writes {
   repeated: number;
 }
 
-/** Resolves when each connection has made a first write, which is not counted. The result ends the writer. */
+/**
+ * Starts the writer, and resolves once each connection has made a first write, which is not counted. The returned
+ * function stops the writer.
+ */
 export async function startOtherWriter(setup: Setup): Promise<() => Promise<Writes>> {
   const worker = new Worker(import.meta.filename, { workerData: setup });
   await once(worker, 'message');
   const ended = once(worker, 'message');
-  ended.catch(() => undefined); // Thrown when the writer is ended.
+  ended.catch(() => undefined); // An error is thrown later, when the caller stops the writer.
   return async () => {
     worker.postMessage('end');
     const [writes] = (await ended) as [Writes];

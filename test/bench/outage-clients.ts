@@ -13,17 +13,17 @@ export interface ClientsReport {
   /** The longest time between two acknowledged writes. */
   databaseAwayMs: number;
   writes: number;
-  /** Acknowledged rows that the table lacks at the end. */
+  /** The number of acknowledged rows that are missing from the table at the end. */
   lostWrites: number;
   pages: number;
-  /** By reason. */
+  /** The number of failed page requests, keyed by reason. */
   failedPages: Record<string, number>;
   slowestPageMs: number;
 }
 
 const PAUSE_MS = 20;
 const CONNECT_MS = 1000;
-/** A machine that is gone closes no connection, so a client has to give up. */
+/** The response timeout. A dead machine closes no connection, so the client has to time out. */
 const ANSWER_MS = 5000;
 const PROTOCOL_3 = 196_608;
 
@@ -62,7 +62,7 @@ class Session {
     return session;
   }
 
-  /** Returns the first value of the last row, if there is one. */
+  /** Runs a query, and returns the first value of the last row, if there is one. */
   async query(text: string): Promise<string | undefined> {
     return await this.#exchange('Q', Buffer.from(`${text}\0`));
   }
@@ -120,7 +120,7 @@ async function writeRows(began: () => void): Promise<void> {
         return;
       }
     } catch {
-      // The database is away, which shows in the time to the next acknowledgement.
+      // The database is unreachable, which shows up as the time until the next acknowledgement.
       session?.close();
       session = undefined;
       await sleep(5 * PAUSE_MS);
@@ -129,7 +129,7 @@ async function writeRows(began: () => void): Promise<void> {
   }
 }
 
-/** Returns the reason of a failure. */
+/** Fetches the page, and returns the reason if that fails. */
 async function fetchPage(agent: Agent): Promise<string | undefined> {
   return await new Promise((resolve) => {
     const failed = (error: NodeJS.ErrnoException): void =>

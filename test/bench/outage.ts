@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- outage`: what clients notice when the machine of a database reboots, restarts its node as in an upgrade, loses its
- * Docker, or crashes. Three machines in namespaces, each with its own Docker, run with the default times. They have PostgreSQL on a
- * replicated volume, and a site with two Pods, one of them on the database's machine. Clients are in outage-clients.ts.
+ * `npm run bench -- outage` measures what clients notice when a database's machine reboots, restarts its node as in an
+ * upgrade, loses its Docker engine, or crashes. Three machines in namespaces, each with its own Docker, run with the
+ * default timeouts. They host PostgreSQL on a replicated volume, and a site with two Pods, one of them on the
+ * database's machine. The clients are in outage-clients.ts.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,18 +23,18 @@ const DATABASE_PORT = 30_432;
 const IMAGE = 'bench/postgres:1';
 const BUSYBOX = findProgram('busybox');
 const POSTGRES_ID = 999;
-/** Enough for a machine with much other work. */
+/** A timeout that is long enough for a busy machine. */
 const WAIT_MS = 600_000;
-/** Clients run for this long before an event, and after the cluster has dealt with it. */
+/** How long the clients run before an event, and after the cluster has recovered from it. */
 const MARGIN_MS = 3000;
 
 interface Event {
   title: string;
-  /** The longest that the database may be away. */
+  /** The goal for the longest database outage. */
   goalSeconds: number;
-  /** Whether no page may fail. */
+  /** Whether the event is planned, in which case no page request may fail. */
   isPlanned: boolean;
-  /** Pages are fetched from the machine itself, and the database stays there. */
+  /** Set if the machine stays up, so that pages are fetched from it and the database does not move. */
   staysUp?: true;
   happen(machine: Machine): Promise<void>;
 }
@@ -44,7 +45,7 @@ const EVENTS: Record<string, Event> = {
     goalSeconds: 10,
     isPlanned: true,
     async happen(machine) {
-      // From now on the node asks the stand-in for systemctl, which says that the machine is going down.
+      // From now on the node queries the fake systemctl, which reports that the machine is shutting down.
       await machine.exec('mkdir', '-p', '/run/systemd/system');
       await machine.stopNode();
       await powerOff(machine);
@@ -61,7 +62,7 @@ const EVENTS: Record<string, Event> = {
       const before = proxies();
       await machine.startNode();
       await eventually('the new proxy', WAIT_MS, async () => await Promise.resolve(proxies() > before));
-      // The old proxy closes its last connections.
+      // Gives the old proxy time to close its last connections.
       await sleep(5000);
     },
   },
@@ -128,7 +129,10 @@ metadata: { name: site }
 spec: { defaultBackend: { service: { name: site, port: { number: 80 } } } }
 `;
 
-/** One Pod of the site, which prefers this node. Its server ends at once on SIGTERM, so it must have no traffic by then. */
+/**
+ * The manifest of one Pod of the site, which prefers this node. Its server exits at once on SIGTERM, so it must have no
+ * traffic by then.
+ */
 const sitePod = (name: string, node: string): string => `
 apiVersion: apps/v1
 kind: Deployment
@@ -187,7 +191,7 @@ export async function outageBench({ only }: { only: readonly string[] }): Promis
   }
 }
 
-/** Returns the machine to which the event has happened. */
+/** Measures one event, and returns the machine that it affected. */
 async function measure(machines: Machines, event: Event): Promise<Machine> {
   const { victim, other } = await settle(machines);
   const site = event.staysUp === true ? victim : other;
@@ -230,7 +234,10 @@ function print({ title, goalSeconds, isPlanned }: Event, report: ClientsReport):
   ]);
 }
 
-/** Waits until any machine may be lost, and puts one Pod of the site on the database's machine and one on another. */
+/**
+ * Waits until the cluster can survive the loss of any machine, and places one site Pod on the database's machine and
+ * one on another.
+ */
 async function settle(machines: Machines): Promise<{ victim: Machine; other: Machine }> {
   const [first] = machines.all as [Machine];
   const ready = ['wait', '--for=condition=Ready', '--timeout=60s', 'nodes', '--all'];
@@ -279,7 +286,7 @@ async function deploy(machines: Machines, archive: string): Promise<void> {
   if (code !== 0) throw new Error(stderr);
 }
 
-/** The files of an image with this machine's PostgreSQL and busybox. Returns the path of the archive. */
+/** Packs this machine's PostgreSQL and busybox into an image archive, and returns its path. */
 function packImage(folder: string): string {
   const run = (program: string, ...args: string[]): string => execFileSync(program, args, { encoding: 'utf8' });
   const configured = (flag: string): string => run(join(postgresFolder!, 'pg_config'), flag).trim();
@@ -295,12 +302,15 @@ function packImage(folder: string): string {
   return archive;
 }
 
-/** The link goes first, so that no connection is closed. Loop devices belong to the one kernel, and would outlive the machine. */
+/**
+ * Powers a machine off. The network link goes down first, so that no connection is closed cleanly. Loop devices are
+ * detached explicitly, because they belong to the shared kernel and would outlive the machine.
+ */
 async function powerOff(machine: Machine): Promise<void> {
   const devices = devicesBelow(machine.data).map(({ device }) => device);
-  // It fails for a machine that is off.
+  // This fails if the machine is already off.
   await Promise.try(() => machine.exec('ip', 'link', 'set', 'eth0', 'down')).catch(() => undefined);
-  // A device that is in use is detached when its last user has ended.
+  // A device that is in use is detached when its last user exits.
   if (devices.length > 0) execFileSync('losetup', ['--detach', ...devices]);
   await machine.powerOff();
 }

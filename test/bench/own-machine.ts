@@ -1,6 +1,6 @@
 /**
- * A machine of its own for a benchmark: network, processes and mounts that nothing else sees. However the benchmark ends, the
- * kernel ends with it all that runs there; what lies on the disk is named so that the next run removes it (reap.ts).
+ * Gives a benchmark its own network, PID and mount namespaces. However the benchmark ends, the kernel kills everything
+ * that runs in them. Files on disk are named so that the next run removes them (reap.ts).
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,10 +12,10 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { PREFIX, reap, removeCgroups, removeTree } from '#test/support/reap.ts';
 
-/** Not the last command, so that the shell stays and reaps what loses its parent. */
+/** The setup script. `"$@"` is not its last command, so that the shell keeps running and reaps orphaned processes. */
 const SCRIPT = 'mount -t tmpfs tmpfs /run && mkdir /run/netns && ip link set lo up && "$@"; exit $?';
 
-/** Undefined when one can be made. */
+/** Returns what is missing for creating the namespaces, or undefined if nothing is. */
 export function whyNoMachine(programs = ['dockerd', 'unshare']): string | undefined {
   if (!canMakeNetns()) return 'root, and the right to make namespaces';
   const missing = programs.filter((name) => findProgram(name) === undefined);
@@ -23,8 +23,8 @@ export function whyNoMachine(programs = ['dockerd', 'unshare']): string | undefi
 }
 
 /**
- * Runs a script there, which is given `argument`, a directory and the name of its control groups. It has to end when its
- * standard input does.
+ * Runs a script in new namespaces, passing it `argument`, a directory and the name of its cgroups. The script must exit
+ * when its standard input closes.
  */
 export async function runOnOwnMachine(script: string, argument: string): Promise<void> {
   reap();

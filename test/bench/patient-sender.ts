@@ -1,15 +1,18 @@
-/** Writes to any Kubernetes API through lean connections, so that the load takes little of the processors that the servers need. */
+/**
+ * Sends writes to any Kubernetes API over lightweight connections, so that the load generator takes little CPU from the
+ * servers.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '#src/base/fault.ts';
 import { Http1Connection, type Tls } from './http1.ts';
 
 const RETRY_MS = 500;
 const ATTEMPTS_MAX = 120;
-/** 404 and 409: an earlier attempt may have been carried out. */
+/** The statuses 404 and 409 count as success, because an earlier attempt may have been applied. */
 const DONE = /^40[49]$/;
 const REFUSED = /^(3\d\d|4(?!29)\d\d)$/;
 
-/** Repeats a request that the server could not take, as clients do. */
+/** Sends a request, and retries it as clients do if the server could not accept it. */
 export type Send = (method: string, path: string, body?: unknown) => Promise<void>;
 
 export interface Target {
@@ -17,7 +20,7 @@ export interface Target {
   tls: Tls;
 }
 
-/** The connections take turns, and so do the servers behind a shared port. */
+/** Creates a sender that rotates through its connections, and so through the servers behind a shared port. */
 export function patientSender(
   { port, tls }: Target,
   { connections, repeated }: { connections: number; repeated: () => void },

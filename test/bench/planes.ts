@@ -9,7 +9,7 @@ import { KUBERNETES_TIMES } from '#src/node/times.ts';
 import { findPrograms, startControlPlane } from '#test/kubernetes/control-plane.ts';
 import { startKontiki } from './kontiki.ts';
 
-/** Below the ports that the kernel gives to outgoing connections. */
+/** A port below the kernel's ephemeral port range. */
 const PORT = 26_443;
 
 export const SIDES = ['Kubernetes', 'Kontiki'] as const;
@@ -18,30 +18,39 @@ export interface Plane {
   kubeconfig: string;
   port: number;
   pids: number[];
-  /** The term of Raft. */
+  /** Returns the current Raft term. */
   term(): Promise<number>;
-  /** The folder into which the servers write their longest turn (loop-probe.js); absent where that is not measured. */
+  /**
+   * The folder into which the servers write their longest event-loop turn (loop-probe.js). Absent if that is not
+   * measured.
+   */
   probes?: string;
   stop(): Promise<void>;
 }
 
-/** They concern Kontiki alone. */
+/** Options that apply only to the Kontiki control plane. */
 interface PlaneOptions {
   /** The setting `controllers.process`. */
   controllerProcess?: string;
-  /** One server has the machine to itself, as on separate machines, but replicates nothing. */
+  /**
+   * The number of servers. A single server has the machine to itself, as it would on separate machines, but replicates
+   * nothing.
+   */
   servers?: number;
   isProbed?: boolean;
 }
 
-/** Starts a plane in a temporary directory, and ends both after `use`, also on a signal: the servers of Kontiki are detached. */
+/**
+ * Starts a control plane in a temporary directory, and removes both after `use`. It also does so on a signal, because
+ * Kontiki's servers are detached and would keep running.
+ */
 export async function onPlane<T>(
   side: (typeof SIDES)[number],
   options: PlaneOptions,
   use: (plane: Plane) => Promise<T>,
 ): Promise<T> {
   const interrupted = Promise.withResolvers<never>();
-  interrupted.promise.catch(() => undefined); // A start is finished first, so that there is something to stop.
+  interrupted.promise.catch(() => undefined); // A signal during startup takes effect after the start has finished, so that there is something to stop.
   const interrupt = (signal: string): void => interrupted.reject(new Error(`ended by ${signal}`));
   process.on('SIGINT', interrupt).on('SIGTERM', interrupt);
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-bench-'));
@@ -69,9 +78,10 @@ async function kontikiPlane(
   directory: string,
   { controllerProcess = 'auto', servers = 3, isProbed = false }: PlaneOptions,
 ): Promise<Plane> {
-  // As `npm start` does: servers that run from the sources load modules in the middle of their work.
+  // Bundles the program as `npm start` does, because servers that run from the sources load modules in the middle of
+  // their work.
   execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
-  // A local cluster has shorter times than nodes on separate machines.
+  // Uses Kubernetes' timeouts, because a local cluster defaults to shorter ones than nodes on separate machines.
   const { leaseRenewMs, nodeGraceMs, podEvictionMs } = KUBERNETES_TIMES;
   const settings = join(directory, 'settings.yaml');
   const times = { leaseRenewMs, nodeGraceMs, podEvictionMs };

@@ -1,6 +1,7 @@
 /**
- * `npm run bench -- proxy`: GET of a small page through `pods/NAME/proxy`, on a node with Docker, where a Pod's server is
- * dialled inside its network namespace. CPU is that of the node with all that it starts. Shows; asserts nothing.
+ * `npm run bench -- proxy` measures GETs of a small page through `pods/NAME/proxy` on a Docker node, which dials the
+ * Pod's server inside its network namespace. The CPU time includes the node and all its child processes. It prints
+ * results and asserts nothing.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -40,7 +41,7 @@ export async function proxyBench({ quick }: { quick: boolean }): Promise<void> {
       row([String(clients), perSecond, `${p50Ms.toFixed(1)} / ${p99Ms.toFixed(0)}`, cpuMs, String(failed)]);
     }
   } finally {
-    await kontiki('down').catch(() => undefined); // It may never have come up.
+    await kontiki('down').catch(() => undefined); // The node may never have started.
     rmSync(directory, { recursive: true, force: true });
   }
 }
@@ -63,7 +64,7 @@ function pageOf(kubeconfig: string): () => Promise<void> {
 const nodePid = (data: string): number =>
   (JSON.parse(readFileSync(join(data, 'n1.pid'), 'utf8')) as { pid: number }).pid;
 
-/** Of a process, of the children that it has seen end, and of those that live. */
+/** Returns the CPU seconds of a process and of its running and exited children. */
 function treeCpuSeconds(pid: number): number {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -74,6 +75,6 @@ function treeCpuSeconds(pid: number): number {
     );
     return children.reduce((sum, child) => sum + treeCpuSeconds(child), own);
   } catch {
-    return 0; // It has ended meanwhile: its parent counts it now.
+    return 0; // The process has exited meanwhile, so its time now counts towards its parent.
   }
 }

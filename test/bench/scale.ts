@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- scale [--quick] [--nodes 1000 --pods 30000]`: the whole control plane with simulated kubelets in virtual time
- * (test/support/scale-plane.ts). Shows; asserts nothing.
+ * `npm run bench -- scale [--quick] [--nodes 1000 --pods 30000]` runs the whole control plane with simulated kubelets
+ * in virtual time (test/support/scale-plane.ts). It prints results and asserts nothing.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -11,9 +11,9 @@ import { scalePlane, type ScalePlane } from '#test/support/scale-plane.ts';
 import { row, titles } from './load.ts';
 
 const PODS_A_DEPLOYMENT = 100;
-/** Of the Deployments get a new image, … */
+/** The fraction of Deployments that get a new image. */
 const UPDATED_PART = 0.1;
-/** … and of the nodes die. */
+/** The fraction of nodes that fail. */
 const FAILED_PART = 0.01;
 const WITHIN_MS = 3_600_000;
 const HEAP_MB = 12_000;
@@ -21,10 +21,10 @@ const SIZES = [
   { nodes: 1000, pods: 30_000 },
   { nodes: 5000, pods: 150_000 },
 ];
-/** One Deployment, for the number of its commits. */
+/** The size of a run with a single Deployment, which counts the commits of its rollout. */
 const ROLLOUT = { nodes: 20, pods: 1000 };
 
-/** Each size in a process of its own: memory that one has used says nothing of the next. */
+/** Runs each cluster size in its own process, so that the memory of one run does not affect the next. */
 export function scaleBench({ quick, nodes, pods }: { quick: boolean; nodes?: number; pods?: number }): void {
   const sizes =
     nodes !== undefined && pods !== undefined ? [{ nodes, pods }] : [ROLLOUT, ...SIZES.slice(0, quick ? 1 : undefined)];
@@ -40,11 +40,11 @@ export function scaleBench({ quick, nodes, pods }: { quick: boolean; nodes?: num
     const { status } = spawnSync(process.execPath, [...process.execArgv, ...args], { stdio: 'inherit' });
     if (status !== 0) throw new Error(`${size.nodes} nodes with ${size.pods} Pods: it ended with ${status}`);
   }
-  // On a shared machine a second of CPU is worth less: this says how much, and compares runs.
+  // A CPU second does less work on a shared machine. The JSON rate shows how much less, which makes runs comparable.
   console.log(`\nA second of CPU parses ${before} MB of JSON before, ${jsonRate()} MB after.`);
 }
 
-/** MB of JSON for each second of the processor's time, as it is now. */
+/** Measures how many MB of JSON this machine currently parses per CPU second. */
 function jsonRate(): number {
   const text = JSON.stringify(Array.from({ length: 200 }, (_, at) => templateOf(`web-${at}`, 'image')));
   const rounds = 1000;
@@ -58,7 +58,7 @@ async function measure(nodes: number, pods: number): Promise<void> {
   const podsEach = pods <= ROLLOUT.pods ? pods : PODS_A_DEPLOYMENT;
   let before = { wall: performance.now(), cpu: process.cpuUsage(), virtualMs: 0, commits: 0 };
   const plane = await scalePlane({ nodes });
-  /** What has passed since the last row. */
+  /** Prints a row with the time and commits spent since the previous row. */
   const tell = (what: string): void => {
     const { user, system } = process.cpuUsage(before.cpu);
     row([
@@ -112,7 +112,7 @@ async function measure(nodes: number, pods: number): Promise<void> {
   plane.close();
 }
 
-/** What is slow to tell is asked once a second of virtual time. */
+/** Wraps an expensive condition so that it is evaluated only once per second of virtual time. */
 function seldom(plane: ScalePlane, holds: () => boolean): () => boolean {
   let nextMs = 0;
   return () => {

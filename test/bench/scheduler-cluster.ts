@@ -1,6 +1,7 @@
 /**
- * The scheduler with everything between it and a Pod: three replicas with real disks and TLS links, the registry, watches.
- * All of it in one process; nodes are only objects. From the first Pod made until all have their node.
+ * Benchmarks the scheduler with its whole stack in one process: three replicas with real disks and TLS links, the
+ * registry and watches. Nodes exist only as API objects. It measures from the first Pod's creation until all Pods are
+ * bound.
  */
 import { mkdtempSync, mkdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -29,9 +30,9 @@ const PORT = 23_943;
 const NODES = { group: '', version: 'v1', resource: 'nodes' };
 const PODS = { group: '', version: 'v1', resource: 'pods' };
 const NAMESPACES = { group: '', version: 'v1', resource: 'namespaces' };
-/** Objects in one proposal of the load. */
+/** The number of objects that the load creates in one Raft proposal. */
 const CREATED_AT_ONCE = 250;
-/** Pods made and not yet bound; scheduler_perf makes 5,000 a second at most. */
+/** The maximum number of Pods that are created but not yet bound. scheduler_perf creates at most 5,000 a second. */
 const AHEAD_MAX = 2_000;
 
 const ports = () => ({ clock: createClock(), random: createRandom(), log: createLog({ level: 'warn' }, 'bench') });
@@ -90,7 +91,7 @@ async function createAll(client: Client, resource: typeof NODES, objects: readon
   }
 }
 
-/** `uid` and `priority` are the API's to give. */
+/** Returns a Pod as a user would write it, because the API server assigns `uid` and `priority`. */
 function asUserWrites({ metadata: { uid: _uid, ...metadata }, spec, ...pod }: Pod): Pod {
   return { ...pod, metadata, spec: { ...spec, containers: spec?.containers ?? [] } };
 }
@@ -120,7 +121,7 @@ export async function clusterRun(
       NODES,
       Array.from({ length: shape.nodes }, (_, i) => benchNode(i)),
     );
-    // As on a node: one copy for all who read.
+    // One cache serves all readers, as on a real node.
     const cache = createCache({ client: admin, clock, log, random });
     const scheduler = createScheduler({ client, clock, log, random, cache });
     closers.unshift(async () => await Promise.resolve(scheduler.close()));

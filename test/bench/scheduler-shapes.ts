@@ -1,6 +1,6 @@
 /**
- * The workloads of Kubernetes' scheduler_perf, by their names there: nodes, Pods that are there before, Pods that are
- * measured, and the published floor in Pods a second.
+ * The workloads of Kubernetes' scheduler_perf, under the same names. Each has nodes, pre-existing Pods, measured Pods
+ * and the published minimum in Pods per second.
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
@@ -8,14 +8,14 @@ import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 
 export interface SchedulerShape {
   name: string;
-  /** Pods a second that kube-scheduler must reach in its own project's tests; undefined: none is published. */
+  /** The Pods per second that kube-scheduler must reach in its own tests, or undefined if none is published. */
   floor: number | undefined;
   nodes: number;
   before: { count: number; make: (index: number) => Pod };
   measured: { count: number; make: (index: number) => Pod };
-  /** Pods that never fit, one for so many measured ones. */
+  /** Adds one unschedulable Pod for every this many measured Pods. */
   unfitEvery?: number;
-  /** Nodes that come and go, one for so many measured Pods. */
+  /** Adds and removes one node for every this many measured Pods. */
   nodeEvery?: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- scheduler [--quick] [--only basic,…]`: the workloads of scheduler_perf on simulated nodes.
- * Placement: the decision alone, in memory. Cluster: three replicas with real disks and links, the registry, watches
- * and the scheduler's loop in one process; from the first Pod made until all have their node.
+ * `npm run bench -- scheduler [--quick] [--only basic,…]` runs the workloads of scheduler_perf on simulated nodes.
+ * "Placement" measures only the decision, in memory. "Cluster" runs three replicas with real disks and links, the
+ * registry, watches and the scheduler's loop in one process, from the first Pod's creation until all Pods are bound.
  */
 import { findVictims } from '#actors/scheduler/preemption.ts';
 import { Search } from '#actors/scheduler/node-answers.ts';
@@ -13,7 +13,7 @@ import { percentile, row, titles } from './load.ts';
 import { clusterRun } from './scheduler-cluster.ts';
 import { benchNode, benchPod, SCHEDULER_SHAPES, type SchedulerShape } from './scheduler-shapes.ts';
 
-/** Which workloads are also run through the cluster: those that need no eviction and no nodes that come and go. */
+/** The workloads that are also run through the cluster: those without preemption or node churn. */
 const THROUGH_CLUSTER = /10,000|NodeAffinity|PodAffinity|PodAntiAffinity|TopologySpreading/;
 
 export async function schedulerBench(options: { quick: boolean; only: string[] }): Promise<void> {
@@ -74,7 +74,7 @@ function placement(shape: SchedulerShape): { perSecond: number; perCpuSecond: nu
       if (mustFit) throw new Error(`${shape.name}: a Pod found no node`);
       return;
     }
-    // What the next pass would see: the victims are gone, the Pod is there.
+    // Updates the snapshot to what the next pass would see: the victims are removed and the Pod is placed.
     for (const victim of found.victims) snapshot.removePod(victim.key);
     snapshot.place(pod, found.node.name);
   };

@@ -1,6 +1,7 @@
 /**
- * What Services cost the event loop of a node, each beside the way that is easier to write: the kernel's table at once and in
- * slices, the ports of other machines' Pods all anew and after one change, the Pods of a Service among all and by their labels.
+ * Measures what Services cost a node's event loop, each compared with the naive implementation: building the kernel's
+ * table in slices or at once, updating the ports of remote Pods after one change or recomputing all, and finding a
+ * Service's Pods by label index or by a full scan.
  */
 import { planService } from '#actors/service/services.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -16,10 +17,10 @@ import { median, row, titles } from './load.ts';
 
 const ROUNDS = 9;
 const HOST = [{ name: 'n1', podCidr: '10.210.0.0/24' }];
-/** As a cluster without root gives them out. */
+/** Returns a loopback address like those that a rootless cluster allocates. */
 const addressOf = (i: number): string => `127.${1 + (i >> 16)}.${(i >> 8) & 255}.${i & 255}`;
 
-/** Processor time of this thread: a machine with other work does not count as a blocked loop. */
+/** Returns this thread's CPU time, so that background load does not look like a blocked loop. */
 function nowMs(): number {
   const { user, system } = process.threadCpuUsage();
   return (user + system) / 1000;
@@ -54,7 +55,7 @@ function slice(i: number): EndpointSlice {
   };
 }
 
-/** The longest that the loop stood still for work that was done in slices. */
+/** Returns the longest event loop stall while the work runs in slices. */
 async function longestSlice(work: Iterator<unknown>): Promise<number> {
   const clock = createClock();
   let longestMs = 0;
@@ -90,7 +91,7 @@ function carried(slices: EndpointSlice[]): [number, number] {
   return [medianOf(() => podPorts(slices, HOST)), medianOf((round) => atOnce(ports.steps(changed[round]!, HOST)))];
 }
 
-/** One namespace has them all, ten Pods a Service. */
+/** Measures finding a Service's Pods in one namespace that has ten Pods per Service. */
 function selected(count: number): [number, number] {
   const pods = new ObjectCopy<Pod>((error) => {
     throw error;

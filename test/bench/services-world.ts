@@ -1,4 +1,4 @@
-/** Run by services.ts in a network namespace: a registry in memory, the real proxy, the real kernel. */
+/** Run by services.ts in a network namespace, with an in-memory registry, the real proxy and the real kernel. */
 import { createServer, connect } from 'node:net';
 import type { Service, EndpointSlice } from '#src/api/objects/service.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -20,7 +20,7 @@ const NODES = { group: '', version: 'v1', resource: 'nodes' };
 const PORT = 8080;
 const ENDPOINTS = 3;
 const CHANGES = 11;
-/** Endpoints are spread over so many machines, of which this is the first. */
+/** The number of machines that the endpoints are spread over. This machine is the first. */
 const MACHINES = 100;
 const NETWORK = {
   clusterId: 'bench001',
@@ -107,7 +107,10 @@ async function measure(count: number): Promise<(string | number)[]> {
   return [String(count), rawMs, loadMs, loads, rawChangeMs, changeMs, ones, rawSoonMs, soonMs];
 }
 
-/** Until a connection to the Service arrives at the new endpoint: after nft was told, and after a write of the slice. */
+/**
+ * Measures the time until a connection to the Service reaches a new endpoint, both after a direct nft command and after
+ * an EndpointSlice write.
+ */
 async function untilMet(count: number, log: ReturnType<typeof memoryLog>): Promise<[number, number]> {
   const ports = { clock: createClock(), random: createRandom(), log };
   const registry = createRegistry({ ...ports, ...memoryReplica(), config: { serviceCidr: NETWORK.serviceCidr } });

@@ -1,8 +1,8 @@
 /**
- * `npm run bench -- services`: so many Services loaded into the kernel, one of them changed, and how soon after a change of its
- * endpoints a new connection arrives at the new one, through the API's own code and the proxy. Beside each what nft alone takes
- * for the same rules, which it is given ready. In a network namespace of its own; needs root. First what they cost the event loop
- * of a node (services-loop.ts). Shows; asserts nothing.
+ * `npm run bench -- services` loads many Services into the kernel, changes one, and measures how soon a new connection
+ * reaches the changed endpoint, through the real API code and the proxy. Each result is compared with nft alone loading
+ * the same precomputed rules. It first measures the cost to a node's event loop (services-loop.ts). It runs in its own
+ * network namespace, needs root, prints results and asserts nothing.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

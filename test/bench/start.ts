@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- start`: the time from nothing until a first custom resource is stored, and the memory then. Kontiki's side is
- * `startCluster`, with all controllers and a pretended node. The other side is what envtest starts: etcd without fsync and
- * kube-apiserver, which is asked for its health every 100 ms. Both get the definition and the object by the same requests.
+ * `npm run bench -- start` measures the time from a cold start until a first custom resource is stored, and the memory
+ * at that point. Kontiki's side is `startCluster`, with all controllers and a fake node. The other side is what envtest
+ * starts: etcd without fsync, and kube-apiserver, whose health is polled every 100 ms. Both get the CRD and the object
+ * through the same requests.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,7 +25,7 @@ const WEBSITE = {
 };
 const RETRY_MS = 10;
 const STORE_MS_MAX = 60_000;
-/** Kontiki's controllers begin after its API does, and their cost has to count. */
+/** The wait before memory is measured. Kontiki's controllers start after its API, and their cost must be included. */
 const SETTLE_MS = 1000;
 const FIGURES = {
   seconds: 'until a custom resource is stored, s',
@@ -40,7 +41,7 @@ export async function startBench({ quick }: { quick: boolean }): Promise<void> {
   const rounds = quick ? 1 : 7;
   const ours: Sample[] = [];
   const theirs: Sample[] = [];
-  // The first round fills the caches of files and of compiled code.
+  // The first round warms the file cache and the compile cache.
   for (let round = 0; round <= rounds; round += 1) {
     ours.push(await measure(() => startCluster()));
     theirs.push(await measure(() => startApiServer(programs)));

@@ -1,11 +1,13 @@
 /**
- * `npm run bench -- summary [--quick] [--only etcd,node,day] [--keep]`: each row beside its peer, in turns, and whether it fell behind
- * the last release. "Times as good" is the ratio to the peer, turned so that more is better: other machines have other figures, and
- * much the same ratio. A row fell behind when each of its rounds has a worse ratio than every round of the last release. `--keep`
- * writes the rounds to summary.json, for the next one. `--quick` only shows that everything runs.
+ * `npm run bench -- summary [--quick] [--only etcd,node,day] [--keep]` measures each row alternately with the program
+ * it is compared to (its peer), and reports regressions since the last release. "Times as good" is the ratio to the
+ * peer, oriented so that higher is better; other machines give other figures but a similar ratio. A row has regressed
+ * if each of its rounds has a worse ratio than every round of the last release. `--keep` writes the rounds to
+ * summary.json for the next release. `--quick` only checks that everything runs.
  *
- * The whole run ends within ten minutes. Everything is set up first, so that nodes come to rest while the samples of a day are written, and
- * rows about idle programs are played together. A row that fails, or for which no time is left, says so, and the others are played.
+ * The whole run ends within ten minutes. Everything is set up first, so that nodes become idle while a day of samples
+ * is written, and the rows about idle programs run concurrently. A row that fails or runs out of time reports that, and
+ * the other rows still run.
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -37,17 +39,17 @@ const KEPT = new URL('summary.json', import.meta.url);
 const project = fileURLToPath(new URL('../../', import.meta.url));
 const run = promisify(execFile);
 
-/** What a round of a row says of Kontiki, and of the peer. */
+/** The result of one round of a row, for Kontiki and for the peer. */
 type Round = [ours: number, theirs: number];
 
-/** Times as good as the peer, or a figure in the row's unit. */
+/** A row's goal: either a ratio to the peer, or an absolute figure in the row's unit. */
 type Goal = { times: number } | { figure: number };
 
 interface Line {
   name: string;
   unit: string;
   peer: string;
-  /** Rates; of all others less is better. */
+  /** True for rates, where higher is better. For all other rows lower is better. */
   isRate?: boolean;
   goal?: Goal;
 }
@@ -59,14 +61,14 @@ const INSTALLED = {
 };
 type Program = keyof typeof INSTALLED;
 
-/** Lines that one measurement gives. */
+/** One measurement, and the table lines that it produces. */
 interface Play<World> {
   lines: Line[];
-  /** Beside what the stage needs. */
+  /** A program that this measurement needs in addition to that of its stage. */
   needs?: Program;
-  /** 5, unless it says otherwise. */
+  /** The number of rounds. Defaults to 5. */
   rounds?: number;
-  /** It only looks at idle programs, so that others can be looked at meanwhile. */
+  /** Set if the measurement only observes idle programs, so that other such measurements can run concurrently. */
   isIdle?: true;
   round: (world: World, sizes: Sizes) => Promise<Round[]>;
 }
@@ -74,9 +76,9 @@ interface Play<World> {
 interface Sizes {
   rounds: number;
   roundMs: number;
-  /** As long as the interval of scrapes, and a multiple of all others. */
+  /** The length of an idle measurement. It equals the scrape interval and is a multiple of all other intervals. */
   idleMs: number;
-  /** Until a node that has started has no work left. */
+  /** The time until a newly started node is idle. */
   settleMs: number;
   keys: number;
   series: number;
@@ -102,7 +104,7 @@ const QUICK: Sizes = {
   hours: 2,
 };
 
-/** Rows that share what they are played on. */
+/** A group of rows that share one setup. */
 interface Stage<World> {
   needs: Program;
   open(directory: string, sizes: Sizes): Promise<World & { close(): Promise<void> }>;
@@ -116,7 +118,7 @@ type EtcdWorld = Both & { api: Side };
 const VALUE = new Uint8Array(256).fill(120);
 let made = 0;
 
-/** The API of the leader as a store: all clients share a connection, as those of etcd do. */
+/** Wraps the leader's API as a key-value store. All clients share one connection, as etcd's do. */
 function apiOf({ kontiki }: Both): Side {
   const tls = credentialsOf(kontiki.layout.kubeconfig);
   return {
@@ -126,7 +128,7 @@ function apiOf({ kontiki }: Both): Side {
       const leader = await kontiki.leader();
       const port = kontiki.shape.nodes.find(({ name }) => name === leader)?.apiPort ?? 0;
       const connection = new Http2Connection(port, tls);
-      // The first connection makes it; for all others it is there.
+      // Only the first connection creates the ConfigMap, so the error that it exists is ignored.
       await connection.send('POST', CONFIG_MAPS, configMap('base')).catch(() => undefined);
       return {
         put: () => connection.send('POST', CONFIG_MAPS, configMap(`made-${(made += 1)}`)),
@@ -137,7 +139,9 @@ function apiOf({ kontiki }: Both): Side {
   };
 }
 
-/** Both in turn: operations a second, and the processor time of all three processes for each, ms. */
+/**
+ * Measures Kontiki and etcd alternately: operations per second, and the CPU ms of all three processes per operation.
+ */
 async function besideEtcd(
   ours: Side,
   theirs: Side,
@@ -208,7 +212,7 @@ const BESIDE_ETCD: Stage<EtcdWorld> = {
         const last = `fill/${keys - 1}`;
         for (const side of sides) {
           const client = await side.connect();
-          // The first round fills them.
+          // The first round creates the keys.
           await client.get(last).catch(() => fill(client, keys));
           client.close();
         }
@@ -222,7 +226,7 @@ const BESIDE_ETCD: Stage<EtcdWorld> = {
 
 interface NodeWorld {
   kontiki: KontikiCluster;
-  /** Undefined: it is not installed. */
+  /** Prometheus and its collectors, or undefined if Prometheus is not installed. */
   others: Others | undefined;
   pod: string;
   env: NodeJS.ProcessEnv;
@@ -232,20 +236,20 @@ interface NodeWorld {
 interface Others {
   prometheus: Prometheus;
   pids: number[];
-  /** Brings the page up to date that Prometheus scrapes beside those of the programs. */
+  /** Updates the extra metrics page that Prometheus scrapes in addition to the collectors' pages. */
   refresh: () => Promise<void>;
   close(): Promise<void>;
 }
 
-/** As the node's own. */
+/** The scrape interval, the same as the node's own. */
 const SCRAPE_MS = 30_000;
 
 interface Collector {
   name: string;
   program: string;
-  /** `logs`: the folder in which the node has the output of its containers. */
+  /** Returns the collector's arguments. `logs` is the folder where the node keeps its containers' output. */
   args: (node: { kubeconfig: string; logs: string; directory: string }) => string[];
-  /** The page that Prometheus scrapes. */
+  /** The port of the metrics page that Prometheus scrapes. */
   port?: number;
   /** The series that the page has. */
   series?: string;
@@ -271,7 +275,7 @@ const KNOWN: Collector[] = [
     ],
   },
   {
-    // Debian has no other collector of logs that follows files.
+    // rsyslog is the only log collector in Debian that follows files.
     name: 'rsyslog',
     program: 'rsyslogd',
     args({ logs, directory }) {
@@ -288,14 +292,14 @@ action(type="omfile" file="${join(directory, 'collected.log')}")
     },
   },
 ];
-/** `go install` puts programs where only the shell finds them. */
+/** Searches PATH, because `go install` puts programs outside the standard folders. */
 const isOnPath = (program: string): boolean =>
   (process.env['PATH'] ?? '').split(':').some((folder) => existsSync(join(folder, program)));
 const COLLECTORS = KNOWN.filter(({ program }) => isOnPath(program));
 
 /**
- * Starts the collectors, and a Prometheus that scrapes them. What cAdvisor would say of the containers, and each collector that is not
- * installed, is on a page with the newest samples of the node itself: to make them costs these programs nothing.
+ * Starts the collectors and a Prometheus that scrapes them. The metrics of cAdvisor, and of each collector that is not
+ * installed, come from a page with the node's own latest samples, so producing them costs these programs nothing.
  */
 async function startOthers(
   node: { kubeconfig: string; logs: string; directory: string },
@@ -309,7 +313,7 @@ async function startOthers(
     response.setHeader('content-type', 'text/plain; version=0.0.4');
     response.end(text);
   });
-  // Without their times, which would be too old for the next scrape.
+  // Strips the timestamps, which would be too old for the next scrape.
   const refresh = async (): Promise<void> => void (text = (await get(page)).replaceAll(/^([^#].*) \d+$/gm, '$1'));
   const children: ChildProcess[] = [];
   let prometheus: Prometheus | undefined;
@@ -321,7 +325,7 @@ async function startOthers(
   try {
     for (const { program, args } of COLLECTORS) {
       const child = spawn(program, args(node), { stdio: 'ignore' });
-      child.on('error', () => undefined); // It has no pid, which is told below.
+      child.on('error', () => undefined); // A failed start leaves the child without a pid, which is reported below.
       children.push(child);
     }
     await refresh();
@@ -344,7 +348,9 @@ async function startOthers(
   }
 }
 
-/** Without series the programs would cost next to nothing. */
+/**
+ * Fails unless Prometheus has scraped the expected series, because without them the programs would cost almost nothing.
+ */
 async function refuseWithoutSeries({ prometheus }: Others): Promise<void> {
   const { data } = await prometheus.query('query', { query: 'scrape_samples_scraped > 100' });
   const found = (data?.result as unknown[] | undefined)?.length ?? 0;
@@ -352,21 +358,22 @@ async function refuseWithoutSeries({ prometheus }: Others): Promise<void> {
   if (found !== wanted) throw new Error(`Prometheus got the series of ${found} pages, not of ${wanted}`);
 }
 
-/** Processor ms of a program that runs to its end. */
+/** Runs a program to completion and returns its CPU time in ms. */
 async function costOf(program: string, args: string[], env: NodeJS.ProcessEnv): Promise<number> {
   const ended = (): number => cpuSecondsWithChildren(process.pid) - cpuSeconds(process.pid);
   const before = ended();
-  // The kernel counts in steps of 10 ms.
+  // Averages three runs, because the kernel counts CPU time in steps of 10 ms.
   for (let at = 0; at < 3; at += 1) await run(program, args, { cwd: project, env, maxBuffer: 1 << 26 });
   return ((ended() - before) * 1000) / 3;
 }
 
-/** `POD` stands for the name of one. */
+/** Compares a `kontiki` command with a kubectl command. `POD` in either is replaced with a Pod's name. */
 const commandPlay = (ours: string, theirs: string): Play<NodeWorld> => ({
   lines: [{ name: `kontiki ${ours}`, unit: 'ms of CPU', peer: `kubectl ${theirs}`, goal: { figure: 150 } }],
   async round({ kontiki, pod, env }) {
     const [own = [], other = []] = [ours, theirs].map((text) => text.replace('POD', pod).split(' '));
-    // As `kontiki` and `npm run kontiki` do: src/main.ts by itself has its types removed each time, for 45 ms.
+    // Uses the same entry point as `kontiki` and `npm run kontiki`. Running src/main.ts directly would add 45 ms for
+    // type stripping.
     const ownArgs = ['src/kontiki.js', ...own, '--data', kontiki.layout.directory];
     return [[await costOf(process.execPath, ownArgs, env), await costOf('kubectl', other, env)]];
   },
@@ -456,7 +463,7 @@ const A_DAY: Stage<DayWorld> = {
     const file = join(directory, 'metrics.db');
     const own = askStore(file, series, hours);
     const other = ofPrometheus(series, hours, [QUERIES[QUERY]]);
-    // If one fails, the other must not go on beside the next rows.
+    // Waits for both even if one fails, so that the other does not keep running during the next rows.
     await Promise.allSettled([own, other]);
     await own;
     const theirs = await other;
@@ -485,20 +492,22 @@ const A_DAY: Stage<DayWorld> = {
 interface Played {
   line: Line;
   rounds: Round[];
-  /** Why it has no figures. */
+  /** The reason why the row has no figures. */
   why?: string;
 }
 
-/** The whole run is over by then. */
+/** The time limit for the whole run. */
 const WHOLE_MS = 10 * 60_000;
-/** The part of it in which all processes are ended. */
+/** The part of the time limit that is reserved for stopping all processes. */
 const CLOSING_MS = 30_000;
-/** The most that may be waited for one stage to stand. */
+/** The time limit for setting up one stage. */
 const OPEN_MS = 5 * 60_000;
-/** The most that a single row may take. */
+/** The time limit for a single row. */
 const PLAY_MS = 150_000;
 
-/** Rejects when `work` is not done by then. What it has begun is ended with all other processes of the run. */
+/**
+ * Rejects if `work` takes longer than `ms`. Any processes it started are killed with the others at the end of the run.
+ */
 async function within<T>(ms: number, work: () => Promise<T>): Promise<T> {
   if (ms <= 0) throw new Error('no time was left for it');
   const late = Promise.withResolvers<never>();
@@ -506,7 +515,7 @@ async function within<T>(ms: number, work: () => Promise<T>): Promise<T> {
   return await Promise.race([work(), late.promise]).finally(() => clearTimeout(timer));
 }
 
-/** A stage that stands. */
+/** A stage that has been set up. */
 interface Ready {
   play: (which: 'idle' | 'others') => Promise<void>;
   close: () => Promise<void>;
@@ -516,7 +525,7 @@ class Run {
   readonly #sizes: Sizes;
   readonly #endMs = performance.now() + WHOLE_MS - CLOSING_MS;
   readonly #played = new Map<string, Played>();
-  /** The plays that share the time that is left. */
+  /** The number of measurements that share the remaining time. */
   #waiting = 0;
 
   constructor(sizes: Sizes) {
@@ -542,7 +551,7 @@ class Run {
   }
 
   #fail({ lines }: { lines: readonly Line[] }, error: unknown): void {
-    // The last line of a command says what was wrong.
+    // The last line of a command's output has the error.
     const why = messageOf(error).trim().split('\n').at(-1) ?? '';
     this.#note(lines, [], why);
     console.error(`${lines.map(({ name }) => name).join('; ')}: ${String(error)}`);
@@ -573,11 +582,15 @@ class Run {
     };
   }
 
-  /** A machine too busy for one row may do for the next. */
+  /**
+   * Runs one measurement. A failure affects only its own rows, because the machine may only have been too busy for this
+   * one.
+   */
   async #play<World>(play: Play<World>, world: World): Promise<void> {
     const { rounds = this.#sizes.rounds, lines } = play;
     const count = Math.min(rounds, this.#sizes.rounds);
-    // A slow row has fewer rounds, so that the others have theirs. Idle ones take the same time together.
+    // A slow row gets fewer rounds, so that the other rows keep their time. Idle rows are exempt, because they run
+    // concurrently.
     const shareMs = performance.now() + this.#leftMs / Math.max(1, this.#waiting--);
     const untilMs = performance.now() + Math.min(PLAY_MS, this.#leftMs);
     const all: Round[][] = [];
@@ -592,26 +605,28 @@ class Run {
   }
 }
 
-/** Ends the programs that a row which was given up has left: their own children, and the nodes in this run's folder. */
+/**
+ * Kills the processes that an abandoned row left behind: this process's children, and the nodes in this run's folder.
+ */
 function endOthers(directory: string): void {
   const isOurs = (pid: number): boolean => {
     try {
       return readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(directory);
     } catch {
-      return false; // It has ended.
+      return false; // The process has exited.
     }
   };
   for (const pid of new Set([...familyOf([process.pid]), ...processesOf().filter(isOurs)]))
     try {
       if (pid !== process.pid) process.kill(pid, 'SIGKILL');
     } catch {
-      // It has ended.
+      // The process has exited.
     }
 }
 
 // --- the table
 
-/** What summary.json has of a release. */
+/** The results of one release, as stored in summary.json. */
 interface Release {
   version: string;
   commit: string;
@@ -619,11 +634,11 @@ interface Release {
   rows: Record<string, Round[]>;
 }
 
-/** Times as good as the peer, in each round. */
+/** Returns the ratio to the peer for each round, oriented so that higher is better. */
 const ratiosOf = ({ isRate = false }: Line, rounds: Round[]): number[] =>
   rounds.map(([ours, theirs]) => (isRate ? ours / theirs : theirs / ours));
 
-/** Worse in each round than in every one before. */
+/** Returns whether every current round is worse than every round of the last release. */
 const fellBehind = (now: number[], before: number[]): boolean => Math.max(...now) < Math.min(...before);
 
 function outcomeOf({ goal, isRate = false }: Line, ours: number, ratio: number): string {
@@ -677,7 +692,7 @@ export async function summaryBench(options: { quick: boolean; keep: boolean; onl
   const machine = `${availableParallelism()} cores of ${cpus()[0]?.model}, ${Math.round(totalmem() / 2 ** 30)} GB`;
   console.log(`\n${machine}${quick ? '; --quick has smaller sizes than the rows say: no figures to keep' : ''}\n`);
   const beganMs = performance.now();
-  // As before `npm start`: else each command would load its modules one by one.
+  // Bundles the program as `npm start` does, because each command would otherwise load its modules one by one.
   await run(process.execPath, ['.build/join.ts'], { cwd: project });
   const directory = mkdtempSync(join(tmpdir(), 'kt-bench-summary-'));
   const ready: Ready[] = [];
@@ -703,7 +718,7 @@ export async function summaryBench(options: { quick: boolean; keep: boolean; onl
   const release: Release = { version, commit: commitOf() ?? 'unknown', machine, rows };
   const short = (_key: string, value: unknown): unknown =>
     typeof value === 'number' ? Number(value.toPrecision(4)) : value;
-  // A round on a line, as the formatter wants it.
+  // Puts each round on one line, as the formatter requires.
   const text = JSON.stringify(release, short, 2).replaceAll(/\[\s+([^\s[\]]+)\s+([^\s[\]]+)\s+\]/g, '[$1 $2]');
   writeFileSync(KEPT, `${text}\n`);
   console.log(`\nWritten to ${fileURLToPath(KEPT)}`);

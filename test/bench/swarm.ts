@@ -1,17 +1,20 @@
-/** Docker Swarm with one node, on the engine that it is given: a Service of so many containers, and its end. */
+/** Runs a single-node Docker Swarm on the given engine, and starts and removes Swarm services. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServiceSpec } from 'dockerode';
 import type { Engine } from '#src/drivers/docker/engine.ts';
 import { untilGone, untilStarted } from './engine-events.ts';
 
 const POLL_MS = 10;
-/** Of the containers, by the engine. */
+/** The label that the engine puts on a Swarm service's containers. */
 export const SERVICE_LABEL = 'com.docker.swarm.service.name';
 
 export interface Swarm {
-  /** Until all of them run; without `hostNetwork` each has a network of its own, on the engine's bridge. */
+  /**
+   * Creates a service and waits until all its containers run. Without `hostNetwork` each gets its own network namespace
+   * on the engine's bridge.
+   */
   start(name: string, replicas: number, options?: { hostNetwork?: boolean }): Promise<void>;
-  /** Until the engine has nothing of them. */
+  /** Removes a service and waits until its containers are gone from the engine. */
   remove(name: string): Promise<void>;
 }
 
@@ -19,7 +22,7 @@ interface Task {
   Status?: { State?: string };
 }
 
-/** `image` by its id: with a name Swarm asks a registry for it, each time. */
+/** Starts Swarm. `image` must be an id, because Swarm looks up a name in a registry each time. */
 export async function startSwarm(
   engine: Engine,
   { image, command }: { image: string; command: string[] },

@@ -1,4 +1,6 @@
-/** Prometheus with the samples of the benchmark, which it gets by remote write: what they and the queries cost. */
+/**
+ * Loads the benchmark's samples into Prometheus by remote write, and measures the cost of storing and querying them.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
@@ -15,9 +17,12 @@ import {
   type StoreCost,
 } from './telemetry-store.ts';
 
-/** The scrapes in one request. Labels are read once for all of them, as Prometheus reads those of a target that it scrapes itself. */
+/**
+ * The number of scrapes per request. Labels are parsed once for all of them, as when Prometheus scrapes a target
+ * itself.
+ */
 const SCRAPES_A_WRITE = 40;
-/** Compaction goes on for a while after the last sample. */
+/** The longest wait for Prometheus to become idle, because compaction continues after the last sample. */
 const QUIET_MS_MAX = 5000;
 
 export async function ofPrometheus(
@@ -40,12 +45,12 @@ export async function ofPrometheus(
       for (const [at, { value }] of samples.entries()) write.add(at, time, value);
       write.scrapes++;
       count += series;
-      // The next request is made while Prometheus works on this one.
+      // The next request is built while Prometheus processes this one.
       await setImmediate();
       if (write.scrapes < SCRAPES_A_WRITE && time + SCRAPE_MS < endMs) continue;
       await sent;
       sent = prometheus.post('/api/v1/write', write.take());
-      // It is awaited later.
+      // The promise is awaited later.
       sent.catch(() => undefined);
     }
     await sent;
@@ -70,7 +75,7 @@ export async function ofPrometheus(
   }
 }
 
-/** Waits until the process hardly works any more. */
+/** Waits until the process is almost idle. */
 async function quiet(pid: number): Promise<void> {
   const deadline = performance.now() + QUIET_MS_MAX;
   for (let last = -1, now = cpuSeconds(pid); now - last > 0.02 && performance.now() < deadline; now = cpuSeconds(pid)) {
@@ -99,10 +104,10 @@ function bytesBelow(directory: string): number {
     .reduce((sum, entry) => sum + statSync(join(entry.parentPath, entry.name)).size, 0);
 }
 
-/** The bytes of a sample in a request: its field with the length, the value, and the time. */
+/** The size of one sample in a request: the field tag and length, the value and the timestamp. */
 const SAMPLE_BYTES = 18;
 
-/** A request of remote write with several scrapes, in Snappy's format with one piece that is not compressed. */
+/** A remote write request with several scrapes, in Snappy format with a single uncompressed literal. */
 class Write {
   scrapes = 0;
   readonly #heads: Buffer[];
@@ -128,7 +133,7 @@ class Write {
     samples[at++] = (1 << 3) | 1;
     at = samples.writeDoubleLE(value, at);
     samples[at++] = 2 << 3;
-    // Times have six groups of 7 bits until the year 2109.
+    // Timestamps fit in six 7-bit varint groups until the year 2109.
     let rest = timeMs;
     for (let group = 0; group < 6; group++) {
       samples[at++] = (rest % 128) + (group < 5 ? 128 : 0);
@@ -153,7 +158,7 @@ class Write {
   }
 }
 
-/** A field of protobuf that holds bytes. */
+/** Encodes a length-delimited protobuf field. */
 function field(number: number, content: Buffer): Buffer {
   return Buffer.concat([Buffer.from([(number << 3) | 2]), varint(content.length), content]);
 }

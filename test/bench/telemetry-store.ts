@@ -1,8 +1,9 @@
 /**
- * The samples of the benchmark, and our store with them in a process of its own (telemetry.ts starts it):
- *   node telemetry-store.ts FILE SERIES HOURS   → a line of JSON with what it cost
- *   node telemetry-store.ts FILE 0 HOURS        → the queries alone, from a file that was filled so before
- *   node telemetry-store.ts FILE 0 HOURS NUMBER → only this one of QUERIES
+ * The benchmark's samples, and a program that runs Kontiki's series store with them in its own process. telemetry.ts
+ * starts it.
+ * - `node telemetry-store.ts FILE SERIES HOURS` prints the costs as a line of JSON.
+ * - `node telemetry-store.ts FILE 0 HOURS` runs only the queries, on a file that was filled before.
+ * - `node telemetry-store.ts FILE 0 HOURS NUMBER` runs only that entry of QUERIES.
  */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -18,7 +19,10 @@ import { steadyAt } from '#test/support/clock-reading.ts';
 export const SCRAPE_MS = 15_000;
 export const START_MS = Date.UTC(2026, 0, 1);
 
-/** Like the metrics of Pods: half of them hardly change, most others are counters, few are fractions. */
+/**
+ * Creates series that resemble Pod metrics: half of them rarely change, most others are counters, and a few are
+ * fractions.
+ */
 export function createSamples(series: number): { samples: Sample[]; scrape: () => void } {
   const prng = createPrng(1);
   const samples = Array.from({ length: series }, (_, at) => ({
@@ -27,7 +31,7 @@ export function createSamples(series: number): { samples: Sample[]; scrape: () =
       container: 'main',
       instance: '10.0.0.1:10250',
       job: 'kubelet',
-      // So that the series differ without their names, too.
+      // This label keeps the series distinct when their names are dropped.
       metric: String(at % 100),
       namespace: `team-${Math.floor(at / 100) % 10}`,
       pod: `app-${Math.floor(at / 100)}-7d9f8b6c5-x2x4z`,
@@ -92,7 +96,10 @@ export const QUERIES = [
 ] as const;
 export type Query = (typeof QUERIES)[number];
 
-/** The time of a query when `lastMs` is the last scrape. Its steps are multiples of their distance, as those of dashboards are. */
+/**
+ * Returns the time range of a query that ends at the last scrape, `lastMs`. Its steps are aligned to multiples of the
+ * step size, as in dashboards.
+ */
 export function timeOf({ hours, stepMs }: Query, lastMs: number): QueryTime {
   if (stepMs === 0) return { timeMs: lastMs };
   const fromMs = Math.max(START_MS, lastMs - hours * 3_600_000);
@@ -104,12 +111,12 @@ interface QueryCost {
   medianMs: number;
 }
 
-/** The rounds after the first. */
+/** The number of rounds after the first. */
 const ROUNDS = 4;
 /** No further round begins after so much processor time. */
 const SPENT_MS_MAX = 5000;
 
-/** Measures a query by the processor time that `spentMs` gives: others may be at work on the machine. */
+/** Measures a query by the CPU time that `spentMs` returns, because the machine may have background load. */
 export async function costOf(query: () => Promise<unknown>, spentMs: () => number): Promise<QueryCost> {
   const times: number[] = [];
   let allMs = 0;
@@ -127,14 +134,14 @@ export async function costOf(query: () => Promise<unknown>, spentMs: () => numbe
 export interface StoreCost {
   cpuSeconds: number;
   memoryMb: number;
-  /** Before the first sample. */
+  /** The memory before the first sample. */
   emptyMb: number;
   samples: number;
   bytes: number;
-  /** After the queries. */
+  /** The memory after the queries. */
   askedMb: number;
   queries: QueryCost[];
-  /** A query again, a step later: a dashboard that is refreshed. */
+  /** The time of the same query one step later, as when a dashboard refreshes. */
   againMs?: number;
 }
 
@@ -185,7 +192,7 @@ async function asked(store: SeriesStore, endMs: number, queries: readonly Query[
   return costs;
 }
 
-/** The processor time of a query when its earlier steps are remembered. */
+/** Returns the CPU time of a query whose earlier steps are cached. */
 async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
   const clock = createClock();
   const { text, stepMs } = QUERIES[3];
@@ -204,7 +211,7 @@ async function refreshed(store: SeriesStore, endMs: number): Promise<number> {
     });
     times.push(cpuMs() - began);
   }
-  // The first one is evaluated whole.
+  // The first run is excluded, because it evaluates all steps.
   return times.slice(1).toSorted((a, b) => a - b)[4] ?? 0;
 }
 

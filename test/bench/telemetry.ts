@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- telemetry [--quick]`: our series store and Prometheus with the same samples: processor time, memory and disk,
- * then the same queries. Both are filled at the same time, faster than time passes.
+ * `npm run bench -- telemetry [--quick]` compares Kontiki's series store with Prometheus on the same samples: CPU time,
+ * memory and disk, and then the same queries. Both are filled concurrently, faster than real time.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

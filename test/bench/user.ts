@@ -1,4 +1,7 @@
-/** What a user gets: ConfigMaps over HTTPS with stock clients; beside it etcd's own put and range, labelled so. */
+/**
+ * Measures what a user gets: ConfigMaps over HTTPS with stock clients. etcd's native put and range are shown for
+ * comparison and labelled as such.
+ */
 import { Agent, request } from 'node:https';
 import { CoreV1Api, KubeConfig } from '@kubernetes/client-node';
 import { credentialsOf } from './credentials.ts';
@@ -35,7 +38,7 @@ function stock(cluster: KontikiCluster, node: string): UserClient {
   };
 }
 
-/** Connections kept open: the stock client makes a TLS handshake for every request. */
+/** Returns a client with keep-alive connections, because the stock client makes a TLS handshake for every request. */
 function keepAlive(cluster: KontikiCluster, port: number): UserClient {
   const agent = new Agent({ keepAlive: true, ...credentialsOf(cluster.layout.kubeconfig) });
   const send = (method: string, path: string, want: number, body?: string): Promise<void> =>

@@ -1,6 +1,7 @@
 /**
- * What the background comparison of copies costs PostgreSQL: the same volume with and without a pass, in turns. It is the worst case,
- * since the regions were just written and have no stored checksums.
+ * Measures what the background comparison of volume copies costs PostgreSQL, by alternating runs with and without a
+ * comparison pass on the same volume. This is the worst case, since the regions were just written and have no stored
+ * checksums.
  */
 import { FIRST_PASS_MS } from '#src/volumes/replication/verification.ts';
 import { until, type VolumeWorld } from '../volumes/process-world.ts';
@@ -13,7 +14,7 @@ const PORT = 5440;
 
 interface Turn {
   rate: number;
-  /** Of both volume processes, for each transaction. */
+  /** The CPU time of both volume processes per transaction. */
   processorMicroseconds: number;
 }
 
@@ -39,7 +40,10 @@ export async function comparisonRows(world: VolumeWorld, rounds: number): Promis
   }
 }
 
-/** Each new writer begins a pass after FIRST_PASS_MS, unless it has just finished a requested one. */
+/**
+ * Measures one run. Each new writer starts a comparison pass after FIRST_PASS_MS, unless it has just finished a
+ * requested one.
+ */
 async function measureTurn(world: VolumeWorld, isComparing: boolean): Promise<Turn> {
   const node = world.nodes[0]!;
   const place = await node.publish(ID);

@@ -1,4 +1,7 @@
-/** Reads and writes one folder for `volumes.ts`, as a database would: one call after the other. Prints a figure for each kind of work. */
+/**
+ * The load for `volumes.ts`. It reads and writes one folder sequentially, as a database would, and prints one figure
+ * per kind of operation.
+ */
 import { execFileSync } from 'node:child_process';
 import { closeSync, fdatasyncSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +13,7 @@ const bytes = Number(mb) * MB;
 const large = Buffer.alloc(MB, 'kontiki');
 const small = Buffer.alloc(BLOCK, 'volumes');
 
-/** Calls a second, for a while. */
+/** Repeats `work` for the configured time and returns the calls per second. */
 function rate(work: (n: number) => void): number {
   const start = performance.now();
   let n = 0;
@@ -41,7 +44,7 @@ let at = 0;
 const sequentialRead = rate(() => void readSync(file, large, 0, MB, (at = (at + MB) % bytes)));
 closeSync(file);
 
-// Past the cache of the kernel, as for data that is larger than the memory.
+// Bypasses the page cache, as for data that is larger than memory.
 const direct = (block: string, count: number): number => {
   const begun = performance.now();
   execFileSync('dd', [`if=${path}`, 'of=/dev/null', 'iflag=direct', `bs=${block}`, `count=${count}`], {

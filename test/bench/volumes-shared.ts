@@ -1,6 +1,7 @@
 /**
- * Many small files and a large one on a volume that two nodes share, from its home and from the other node, beside a replicated volume of one
- * node, the local file system, and any other folder, such as an NFS mount. Started with a folder, it is the load itself.
+ * Measures many small files and one large file on a volume that two nodes share, both from its file server and from the
+ * other node. It compares them with a single-node replicated volume, the local file system, and optionally another
+ * folder such as an NFS mount. When started with a folder, this file runs the load itself.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -26,7 +27,7 @@ const MB = 2 ** 20;
 const FILE_BYTES = 4096;
 const LARGE_MB = 64;
 const A_FOLDER = 100;
-/** ext4 makes one inode for each 16 KB. */
+/** The volume space to allow per file, because ext4 creates one inode per 16 KB. */
 const FILE_ROOM_BYTES = 20 * 1024;
 const MANY = { mount: { fsType: 'ext4' }, accessMode: { mode: 5 } };
 const UNITS = {
@@ -39,7 +40,7 @@ const UNITS = {
 };
 type Figures = Record<keyof typeof UNITS, number>;
 
-/** `readFrom`: the same folder on another machine, whose kernel has nothing of it yet. */
+/** Runs the load in `folder`. `readFrom` is the same folder on another machine, whose kernel has not cached it yet. */
 function load(folder: string, files: number, readFrom: string): Figures {
   const rate = (count: number, work: () => void): number => {
     const start = performance.now();
@@ -79,7 +80,10 @@ function load(folder: string, files: number, readFrom: string): Figures {
   return { created, listed, read, readAgain, written, readLarge };
 }
 
-/** `beside`: a folder that is measured, too. `files`: so many on the shared volume, and nowhere else. */
+/**
+ * Prints the rows for shared volumes. `beside` is an extra folder to measure. If `files` is set, that many files are
+ * measured on the shared volume only.
+ */
 export async function sharedRows(
   world: VolumeWorld,
   { quick, beside, files }: { quick: boolean; beside: string; files?: number | undefined },

@@ -1,7 +1,8 @@
 /**
- * Replicated volumes with one and two copies, beside a plain directory on the same disk, in turns. Between them: ext4 on a loop device,
- * which every volume has and the directory has not. Both copies lie on this disk, and it syncs one after the other: the first line
- * shows what that costs without any volume. Needs root, FUSE and loop devices.
+ * Compares replicated volumes with one and two copies to a plain directory on the same disk, in alternating rounds. It
+ * also measures ext4 on a loop device, a layer that every volume has and the directory lacks. Both copies are on this
+ * disk, which syncs them one after the other, and the first line shows that cost without any volume. Needs root, FUSE
+ * and loop devices.
  */
 import { execFile } from 'node:child_process';
 import {
@@ -30,7 +31,10 @@ const LOAD = fileURLToPath(new URL('volumes-load.ts', import.meta.url));
 const VOLUME_BYTES = 2 ** 30;
 const FILE_MB = 64;
 const IDLE_MS = 5000;
-/** Until then the process makes checksums of what was written, and gives back memory (src/host/spare-memory.ts). */
+/**
+ * The time until the volume process is idle. Before that it checksums what was written and releases memory
+ * (src/host/spare-memory.ts).
+ */
 const SETTLED_MS = 75_000;
 const CLIENTS = [1, 8];
 const UNITS = {
@@ -55,7 +59,7 @@ export async function volumesBench({
   quick: boolean;
   only: string;
   beside: string;
-  /** A folder on another disk: the second copy lies there, as on a machine of its own. */
+  /** A folder on another disk for the second volume copy, to model a separate machine. */
   second?: string;
   files?: number;
 }): Promise<void> {
@@ -127,13 +131,18 @@ export async function volumesBench({
   }
 }
 
-/** What would be free without this process. Beside every such process runs its node, which has the same program in memory. */
+/**
+ * Returns a process's private memory in MB. Shared pages are left out, because its node already has the same program in
+ * memory.
+ */
 const ownMemoryMb = (pid: number): number =>
   readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8')
     .matchAll(/^Private_(?:Clean|Dirty):\s+(\d+)/gm)
     .reduce((sum, [, kilobytes]) => sum + Number(kilobytes) / 1024, 0);
 
-/** As two copies do it: how often a second all of these files have the next write on the disk. */
+/**
+ * Returns how many times per second the disk can write and sync all of these files together, as two volume copies do.
+ */
 async function syncsOfDisk(folder: string, names: string[], ms: number): Promise<number> {
   const block = Buffer.alloc(8192, 'volumes');
   const files = names.map((name) => openSync(join(folder, name), 'w+'));
