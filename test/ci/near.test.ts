@@ -1,4 +1,4 @@
-/** Which tests `npm run test:near` runs after a change, and what it says of the others. */
+/** Tests which test files `npm run test:near` runs after a change, and the reasons it gives for skipping the others. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { readImports, type Imports } from '#test/scripts/imports.ts';
 import { choose } from '#test/scripts/near.ts';
 
-/** Written so that this file does not look like one that starts clusters. */
+/** The name is split so that this file is not mistaken for a test that starts clusters. */
 const CREATE_LAB = ['create', 'Lab'].join('');
 
 const FILES = {
@@ -41,7 +41,7 @@ function tree(t: ExecutionContext): Imports {
 const noticing = (imports: Imports, changed: string): unknown =>
   Object.fromEntries([...imports.noticing([changed])].filter(([file]) => file.endsWith('.test.ts')));
 
-test('a test notices what it loads or names, at any distance, but no types', (t) => {
+test('a test file depends on what it imports or names, at any depth, but not on type-only imports', (t) => {
   const imports = tree(t);
   t.deepEqual(noticing(imports, 'src/leaf.ts'), {
     'test/leaf.test.ts': 1,
@@ -52,7 +52,7 @@ test('a test notices what it loads or names, at any distance, but no types', (t)
   t.deepEqual(noticing(imports, 'src/main.ts'), { 'test/program.test.ts': 1 });
 });
 
-test('the nearest that the time allows run, the longest first; the others are left out for a reason', (t) => {
+test('test:near runs the nearest tests that fit the time budget, longest first, and gives a reason for each skipped one', (t) => {
   const imports = tree(t);
   const chosen = (changed: string, seconds: Record<string, number> = {}): unknown => {
     const { run, left } = choose({

@@ -1,4 +1,4 @@
-/** What .ci/run makes of files that fail: by chance, always, with their process, or by never ending. */
+/** Tests how .ci/run summarizes test files that are flaky, always fail, crash or hang. */
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -15,36 +15,36 @@ const last = (...args: Parameters<typeof summarize>): [string | undefined, boole
   return [lines.at(-1), ok];
 };
 
-test('all is well', (t) => {
+test('the CI summary reports success when all files pass', (t) => {
   t.deepEqual(summarize([good('a'), { ...good('b'), skipped: 1 }], [], 0), {
     lines: ['4 passed, 0 failed, 1 skipped'],
     ok: true,
   });
 });
 
-test('a file that passes alone counts as passed and is named with its first failure', (t) => {
+test('a file that passes when rerun alone counts as passed, and is listed as flaky with its first failure', (t) => {
   const { lines, ok } = summarize([good('a'), bad('b')], [good('b')], 1);
   t.deepEqual(lines, ['flaky:', '  b: b says why', '4 passed, 0 failed']);
   t.true(ok);
 });
 
-test('a file that fails again has failed', (t) => {
+test('a file that also fails when rerun fails the CI run', (t) => {
   t.deepEqual(last([good('a'), bad('b')], [bad('b')], 1), ['3 passed, 1 failed', false]);
 });
 
-test('three files may pass only alone, not four', (t) => {
+test('the CI run tolerates three flaky files but not four', (t) => {
   const names = ['a', 'b', 'c', 'd'];
   t.deepEqual(last([good('e'), ...names.slice(1).map(bad)], names.slice(1).map(good), 1), ['8 passed, 0 failed', true]);
   t.deepEqual(last(names.map(bad), names.map(good), 1), ['8 passed, 4 failed', false]);
 });
 
-test('no results, no tests, or an AVA that fails without a file: the run has failed', (t) => {
+test('the CI run fails if there are no results or no tests, or if AVA fails without a failed file', (t) => {
   t.deepEqual(last([], [], 137), ['0 passed, 1 failed', false]);
   t.deepEqual(last([], [], 0), ['0 passed, 0 failed', false]);
   t.deepEqual(last([good('a')], [], 1), ['2 passed, 1 failed', false]);
 });
 
-test('of files that shared a process those that failed run again, and the failing one is named', (t) => {
+test('among files that shared a process, only the failed ones are rerun, and one that fails again is named', (t) => {
   const first = { ...bad('test/x'), passed: 7, skipped: 1, again: { files: ['a', 'b'], passedElsewhere: 5 } };
   t.deepEqual(joined(first, [good('a'), good('b')], 0), { ...good('test/x'), passed: 9, skipped: 1, seconds: 2 });
   const failed = joined(first, [good('a'), bad('b')], 1);
@@ -52,7 +52,7 @@ test('of files that shared a process those that failed run again, and the failin
   t.is(joined(first, [], 137).failure, 'AVA ended with exit code 137');
 });
 
-test('of a process that ends too early, each file that had tests to go runs again', async (t) => {
+test('when a shared test process exits early, each file with unfinished tests is rerun', async (t) => {
   const of = (type: string, title?: string): AvaEvent => ({ type, title, testFile: '/p/.cache/together/x.test.ts' });
   async function* events(): AsyncGenerator<AvaEvent> {
     for (const title of ['a › one', 'b/c › one', 'b/c › two', 'd › one']) yield of('selected-test', title);
@@ -64,21 +64,21 @@ test('of a process that ends too early, each file that had tests to go runs agai
   t.deepEqual(result?.again, { files: ['test/b/c.test.ts', 'test/d.test.ts'], passedElsewhere: 1 });
 });
 
-/** AVA's, for a run in which nothing happens. On a busy machine a process takes long to begin. */
+/** AVA's idle timeout for this test. It is long because a process starts slowly on a busy machine. */
 const TIMEOUT = "'25s'";
 
-/** Each of these goes wrong the first time only, but for `always`. */
+/** The fixture test files. The failing ones fail only on the first run, except `always`. */
 const FILES = {
   good: `test('one', (t) => t.pass()); test.skip('two', (t) => t.pass());`,
   crash: `test('crashes', (t) => { if (!again) process.kill(process.pid, 'SIGKILL'); t.pass(); });`,
-  // Those of this folder share a process.
+  // The files in this folder share a process.
   'consensus/store/chance': `test('by chance', (t) => t.true(again, 'not this time')); test('one', (t) => t.pass());`,
   'consensus/store/good': `test('another one', (t) => t.pass()); test.skip('three', (t) => t.pass());`,
   hang: `test('hangs', async (t) => { if (!again) await new Promise((resolve) => setTimeout(resolve, 1e6)); t.pass(); });`,
   always: `test('always', (t) => t.is(1 + 1, 3));`,
 };
 
-test('with the real AVA: each failed file runs once more, alone', async (t) => {
+test('with the real AVA, each failed file is rerun once, alone', async (t) => {
   const project = mkdtempSync(join(tmpdir(), 'kontiki-summary-'));
   t.teardown(() => rmSync(project, { recursive: true, force: true }));
   for (const name of ['finish', 'together', 'serial', 'real-programs'])
