@@ -1,4 +1,4 @@
-/** How commands ask the nodes of a cluster: nodes of the test's own, some of which answer late or not at all. */
+/** Tests how CLI commands query a cluster's nodes, using fake nodes of which some respond late or not at all. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ const leaderless = { ...status, replica: { ...replica, role: 'follower', leader:
 
 type Answer = Parameters<typeof loopback>[1] extends (...given: never) => infer Said ? Said : never;
 
-/** The directory of a cluster whose nodes answer like this, and the paths that each was asked for. */
+/** Starts fake nodes with these responses. Returns the cluster's directory and the paths that each node received. */
 async function clusterOf(
   t: ExecutionContext,
   ...answers: ((path: string) => Answer)[]
@@ -76,12 +76,12 @@ async function clusterOf(
   return { directory, asked };
 }
 
-test('the overview comes too late: the command tells what the node itself has said', async (t) => {
+test("`kontiki status` falls back to the node's own status when the overview times out", async (t) => {
   const { directory, asked } = await clusterOf(t, (path) => {
     if (path === '/cluster/v1/status') return status;
     return path === '/cluster/v1/overview' ? new Promise(() => undefined) : undefined;
   });
-  // A process of its own: a promise that nobody awaits ends it with a stack trace.
+  // Runs the command in its own process, where an unhandled rejection would show as a stack trace.
   const ended = await new Promise<{ code: unknown; told: string; errors: string }>((resolve) => {
     execFile(process.execPath, [MAIN, 'status', '--data', directory], (error, told, errors) =>
       resolve({ code: error?.code ?? 0, told, errors }),
@@ -102,16 +102,16 @@ const telling =
   (path: string): Answer =>
     path === '/cluster/v1/status' ? said : { said: 'x' };
 
-test('a node that knows a leader is asked, and no other is greeted', async (t) => {
+test('the CLI sends its request to the first node that knows a leader, without contacting the others', async (t) => {
   const { directory, asked } = await clusterOf(t, telling(status), telling(status));
   const begun = performance.now();
   t.deepEqual(await ask(directory), { said: 'x' });
   t.false(asked[1]?.includes('/x'));
-  // On a busy machine the first may answer late, and then all are compared.
+  // On a busy machine the first node may respond late, in which case the CLI does query the others.
   if (performance.now() - begun < NEAR_MS) t.deepEqual(asked[1], []);
 });
 
-test('a node without a leader is asked last', async (t) => {
+test('the CLI tries a node without a leader last', async (t) => {
   const { directory, asked } = await clusterOf(t, telling(leaderless), telling(status));
   t.deepEqual(await ask(directory), { said: 'x' });
   t.false(asked[0]?.includes('/x'));

@@ -1,4 +1,4 @@
-/** What `npm start` does before anything of Kontiki runs. */
+/** Tests what `npm start` does before any Kontiki code runs. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -39,7 +39,7 @@ needs('root on x86-64, to hide a library', process.getuid?.() === 0 && process.a
   },
 );
 
-test('a first start that is ended while it unpacks the program leaves nothing of it, nor of one that was killed', async (t) => {
+test('a first start that is terminated while unpacking the program removes its own partial files and those of a killed start', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-unpack-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const machine = (await promisify(execFile)('uname', ['-m'])).stdout.trim();
@@ -47,7 +47,7 @@ test('a first start that is ended while it unpacks the program leaves nothing of
     .replaceAll('@MACHINE@', machine)
     .replaceAll('@HASH@', 'abc');
   writeFileSync(join(folder, 'kontiki'), script);
-  // It says when it has begun, and never ends.
+  // A fake tar that reports when it has started and never exits.
   writeFileSync(
     join(folder, 'tar'),
     `#!/bin/sh\nfor into; do :; done; echo x > "$into/half"; echo begun; exec sleep 600\n`,
@@ -66,7 +66,7 @@ test('a first start that is ended while it unpacks the program leaves nothing of
   });
   await once(child.stdout, 'data');
   t.is(readdirSync(programs).length, 1);
-  // As a terminal and systemd end it: with all that it has started.
+  // Signals the whole process group, as a terminal and systemd do.
   process.kill(-child.pid!, 'SIGTERM');
   await once(child, 'exit');
   t.deepEqual(readdirSync(programs), []);

@@ -11,7 +11,10 @@ import { needs } from '#test/support/needs.ts';
 
 const run = (...args: string[]): string => execFileSync(process.execPath, args, { encoding: 'utf8' });
 
-/** What the sources say, in this process: to load them all again in another one takes a second. */
+/**
+ * Runs the commands from the sources in this process and returns their output. Loading the sources in another process
+ * would take a second.
+ */
 async function saidBySources(commands: readonly string[][]): Promise<string> {
   const { log } = console;
   let text = '';
@@ -28,21 +31,24 @@ async function saidBySources(commands: readonly string[][]): Promise<string> {
 }
 
 needs('the joined program, which npm test makes', joinedFolder() !== undefined, { serial: true })(
-  'the joined program says what the sources say',
+  'the bundled program prints the same help as the sources',
   async (t) => {
     const names = Object.values(QUICK).flat();
     for (const name of names) t.truthy(quickFile(name), name);
     const helpOf = (name: string): string[] => [name, '--help'];
-    /** All in one process: to start one and to load the program takes longer than to tell. */
+    /**
+     * Runs all commands in one process, because starting one and loading the program takes longer than printing the
+     * help.
+     */
     const toldByQuick = (commands: string[][]): string => {
       const calls = commands.map((args) => [quickFile(args[0] ?? ''), args]);
       const all = `for (const [file, args] of ${JSON.stringify(calls)}) { await (await import(file)).main(args); console.log('END'); }`;
       return run('-e', `(async () => { ${all} })()`);
     };
-    // As they are typed: what is no quick command, and one of each quick file.
+    // Runs some commands as users type them: those outside the quick bundles, and one from each quick bundle.
     const typed = [['help'], ...['server', ...Object.values(QUICK).map(([name = '']) => name)].map(helpOf)];
     const said = typed.map((args) => `${run(join(ROOT, 'src/main.ts'), ...args)}END\n`);
-    // That one is no module, and only src/main.ts runs it.
+    // TEST_CLUSTER is left out, because its file is not a module and only src/main.ts runs it.
     const quick = names.filter((name) => name !== TEST_CLUSTER).map(helpOf);
     t.is(said.join('') + toldByQuick(quick), await saidBySources([...typed, ...quick]));
   },
@@ -52,13 +58,13 @@ for (const args of [
   ['status', '--wrong'],
   ['sim', '--wrong'],
 ])
-  test(`kontiki ${args.join(' ')}: a usage line and exit code 2, joined or not`, (t) => {
+  test(`kontiki ${args.join(' ')} prints a usage line and exits with code 2, bundled or not`, (t) => {
     const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'src/main.ts'), ...args], { encoding: 'utf8' });
     t.is(status, 2, stderr);
     t.regex(stderr, new RegExp(`kontiki -- ${args[0]} --help' shows the flags`));
   });
 
-test('frequent commands load neither the client of Docker nor gRPC, which take longer than all else of them', (t) => {
+test('frequent commands load neither the Docker client nor gRPC, which would dominate their startup time', (t) => {
   const commands = ['up', 'start', 'status', 'volume'];
   const help = `for (const one of ${JSON.stringify(commands)}) await main([one, '--help']);`;
   const heavy = 'Object.keys(require.cache).filter((path) => /docker|grpc/.test(path))';
@@ -70,25 +76,25 @@ test('frequent commands load neither the client of Docker nor gRPC, which take l
   t.regex(told, /^heavy: 0$/m);
 });
 
-test('the telemetry process, which each node starts, loads no part of a node', (t) => {
+test('the telemetry process, which every node starts, does not import the kubelet', (t) => {
   const loading = readImports(ROOT, ['src', 'actors']).noticing(['src/kubelet/kubelet.ts']);
   t.true(loading.has('src/cli/commands/agent.ts'));
   t.false(loading.has('src/cli/commands/telemetry.ts'));
 });
 
-test('a server takes the compiled code that Node brings for its own modules', (t) => {
+test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
   const main = JSON.stringify(join(ROOT, 'src/main.ts'));
   const tag = "process.getBuiltinModule('node:v8').cachedDataVersionTag()";
   const told = run(...NODE_FLAGS, '-e', `import(${main}).then(() => console.log('tag:', ${tag}))`, 'main', 'help');
   t.regex(told, new RegExp(`^tag: ${run('-p', tag).trim()}$`, 'm'));
 });
 
-test('as long as nothing is changed, the state of the sources is the same', (t) => {
+test('stateOfSources returns the same hash while the sources are unchanged', (t) => {
   t.is(stateOfSources(), stateOfSources());
   t.regex(stateOfSources(), /^[0-9a-f]{16}$/);
 });
 
-test("an agent that a supervisor starts by 'server' runs by its own command", (t) => {
+test('`kontiki server` with a settings file of role agent runs the `agent` command', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-test-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const agent = join(folder, 'agent.yaml');

@@ -1,4 +1,4 @@
-/** Flags as people and scripts type them. */
+/** Tests the parsing of command line flags. */
 import test from 'ava';
 import { hostFlag, integerFlag, portFlags, readFlags, shellWord, textFlag, UsageError } from '#src/cli/usage.ts';
 
@@ -23,30 +23,30 @@ for (const [title, args, message] of refusals)
     t.throws(() => read(...args), { instanceOf: UsageError, message });
   });
 
-test('the same value twice is no contradiction', (t) => {
+test('repeating a flag with the same value is accepted', (t) => {
   t.is(textFlag(read('--data', 'a', '--yes', '--data', 'a', '--yes'), 'data', ''), 'a');
 });
 
 for (const value of ['1e3', '0x1BBB', '7.5', ' 7100', 'NaN', '65536', '99999999999999999999', '०१', '-1'])
-  test(`--port=${value} is no port`, (t) => {
+  test(`--port=${value} is rejected as an invalid port`, (t) => {
     const flags = read(`--port=${value}`);
     const message = `--port is '${value}'; it must be a whole number from 1 to 65535`;
     t.throws(() => integerFlag(flags, 'port', 6443, { min: 1, max: 65_535 }), { instanceOf: UsageError, message });
   });
 
-test('peer links are 1000 above the API, where there is room', (t) => {
+test('the peer port defaults to the API port plus 1000, and --peer-port is required if that exceeds 65535', (t) => {
   t.deepEqual(portFlags(read('--port', '7100')), { port: 7100, peerPort: 8100 });
   t.deepEqual(portFlags(read('--port', '65000', '--peer-port', '7')), { port: 65_000, peerPort: 7 });
   t.throws(() => portFlags(read('--port', '65000')), { message: /would be at 66000; add --peer-port/ });
 });
 
-test('a host is where others reach this one', (t) => {
+test('--host rejects values at which other nodes cannot reach this one', (t) => {
   t.is(hostFlag(read('--host', 'a.example.org')), 'a.example.org');
   for (const host of ['0.0.0.0', '::1', 'http://a', 'a b'])
     t.throws(() => hostFlag(read('--host', host)), { message: /at which the other nodes reach this one/ }, host);
 });
 
-test('paths are printed as a shell takes them', (t) => {
+test('shellWord quotes a path for the shell only when needed', (t) => {
   t.is(shellWord('/srv/kontiki/n1'), '/srv/kontiki/n1');
   t.is(shellWord("/srv/Anna's disk"), `'/srv/Anna'\\''s disk'`);
 });

@@ -1,10 +1,13 @@
-/** How `kontiki check` waits for a Pod whose program begins later than its container. */
+/** Tests how `kontiki check` waits for a Pod whose program starts later than its container. */
 import test from 'ava';
 import type { Api } from '#src/cli/check/api.ts';
 import { runPod } from '#src/cli/check/pods.ts';
 import type { Run } from '#src/cli/check/run.ts';
 
-/** The Pod is running from the beginning. `answer` gets the requests for its log and those through the proxy. */
+/**
+ * Builds a run whose Pod is Running from the start. `answer` handles the requests for its log and those through the
+ * proxy.
+ */
 function runWith(timeoutMs: number, answer: (path: string) => string | undefined): Run {
   const api = {
     list: async () => [{ metadata: { name: 'slow' }, status: { phase: 'Running', podIP: '10.64.0.2' } }],
@@ -23,14 +26,14 @@ for (const [sign, ending, text] of [
   ['its log', '/log', 'slow serves'],
   ['an answer', '/proxy/key', '[]'],
 ] as const)
-  test(`a running Pod has started only when ${sign} shows that it listens`, async (t) => {
+  test(`\`kontiki check\` treats a running Pod as started only when ${sign} shows that it listens`, async (t) => {
     let asked = 0;
     const run = runWith(60_000, (path) => (path.endsWith(ending) && ++asked === 2 ? text : undefined));
     await runPod(run, { name: 'slow', task: 'serve' });
     t.is(asked, 2);
   });
 
-test('a running Pod that does not write in time is reported with the limit and the remedy', async (t) => {
+test('`kontiki check` reports a running Pod that does not write in time, with the time limit and the remedy', async (t) => {
   const run = runWith(1000, () => undefined);
   await t.throwsAsync(runPod(run, { name: 'slow', task: 'write' }), {
     message:

@@ -1,4 +1,4 @@
-/** The key of a backup: where it is found, and what the operator is told of it. */
+/** Tests where the key of a backup is found, and what the operator is told about it. */
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,23 +17,29 @@ const header = { clusterId: 'c', keyId: backupKeyId(KEY) } as BackupHeader;
 const directory = mkdtempSync(join(tmpdir(), 'kt-backup-keys-'));
 test.after.always(() => rmSync(directory, { recursive: true }));
 
-test.serial('pki.json of a member opens a backup, also when it is locked with a key of the operator', async (t) => {
-  const path = join(directory, 'pki.json');
-  const keyFile = join(directory, 'operator');
-  writeFileSync(keyFile, 'k'.repeat(44));
-  process.env['KONTIKI_KEY_FILE'] = keyFile;
-  t.teardown(() => delete process.env['KONTIKI_KEY_FILE']);
-  await writeKeys(lockedKeys(createDisk(directory), createCrypto()), { clusterKey: KEY } as Keys);
-  t.false(readFileSync(path, 'latin1').includes(KEY));
-  t.is(keyForBackup('backup', header, path), KEY);
-  const later = { clusterKey: 'ef'.repeat(32), formerClusterKeys: ['cd'.repeat(32), KEY] } as Keys;
-  await writeKeys(lockedKeys(createDisk(directory), createCrypto()), later);
-  t.is(keyForBackup('backup', header, path), KEY, 'also when the cluster has had another key since');
-  delete process.env['KONTIKI_KEY_FILE'];
-  t.throws(() => keyForBackup('backup', header, path), { code: 'KEY_FILE', message: /is locked .* KONTIKI_KEY_FILE/ });
-});
+test.serial(
+  "keyForBackup reads the key from a member's pki.json, also when that is encrypted with the operator's key file",
+  async (t) => {
+    const path = join(directory, 'pki.json');
+    const keyFile = join(directory, 'operator');
+    writeFileSync(keyFile, 'k'.repeat(44));
+    process.env['KONTIKI_KEY_FILE'] = keyFile;
+    t.teardown(() => delete process.env['KONTIKI_KEY_FILE']);
+    await writeKeys(lockedKeys(createDisk(directory), createCrypto()), { clusterKey: KEY } as Keys);
+    t.false(readFileSync(path, 'latin1').includes(KEY));
+    t.is(keyForBackup('backup', header, path), KEY);
+    const later = { clusterKey: 'ef'.repeat(32), formerClusterKeys: ['cd'.repeat(32), KEY] } as Keys;
+    await writeKeys(lockedKeys(createDisk(directory), createCrypto()), later);
+    t.is(keyForBackup('backup', header, path), KEY, 'also when the cluster has had another key since');
+    delete process.env['KONTIKI_KEY_FILE'];
+    t.throws(() => keyForBackup('backup', header, path), {
+      code: 'KEY_FILE',
+      message: /is locked .* KONTIKI_KEY_FILE/,
+    });
+  },
+);
 
-test('the key is written once for its owner; that of a restored cluster is the same, and another one stays', async (t) => {
+test('saveBackupKey writes the key with mode 0600, accepts the same key again, and never overwrites a different one', async (t) => {
   const backup = join(directory, 'backup');
   const path = await saveBackupKey(backup, backupKeyText({ clusterId: 'c', clusterKey: KEY }));
   t.is(statSync(path).mode & 0o777, 0o600);
@@ -44,7 +50,7 @@ test('the key is written once for its owner; that of a restored cluster is the s
   t.is(keyForBackup(backup, header, ''), KEY);
 });
 
-test('status tells that scheduled backups need the key', (t) => {
+test("the backup status mentions that scheduled backups need the cluster's key", (t) => {
   const nowMs = Date.UTC(2026, 5, 2);
   const time = '2026-06-01T00:00:00Z';
   const good = describeBackups({ triedAt: time, goodAt: time, place: '/b/x', bytes: 7 }, nowMs);

@@ -1,4 +1,4 @@
-/** `kontiki can-i` against a real API server, and its advice typed into the real kubectl. */
+/** Tests `kontiki can-i` against a real API server, and runs its suggested commands with the real kubectl. */
 import { canICommand } from '#src/cli/commands/can-i.ts';
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
@@ -20,43 +20,48 @@ const questions: [args: string[], code: number, says: RegExp][] = [
   [['delete', 'everything', ...JANE], 1, /the cluster has no resource 'everything'/],
 ];
 
-needs('kubectl', binary !== undefined, { serial: true })('what somebody may do, and why', async (t) => {
-  t.timeout(120_000);
-  const server = await startKubectlServer(binary ?? '');
-  const { log, error } = console;
-  let told: string[] = [];
-  const ask = async (args: string[]): Promise<number> => {
-    told = [];
-    console.log = console.error = (line: string) => void told.push(line);
+needs('kubectl', binary !== undefined, { serial: true })(
+  '`kontiki can-i` reports whether a user is allowed and why, and its suggested kubectl commands grant the permission',
+  async (t) => {
+    t.timeout(120_000);
+    const server = await startKubectlServer(binary ?? '');
+    const { log, error } = console;
+    let told: string[] = [];
+    const ask = async (args: string[]): Promise<number> => {
+      told = [];
+      console.log = console.error = (line: string) => void told.push(line);
+      try {
+        return await canICommand([...args, '--why', '--kubeconfig', server.kubeconfig]);
+      } finally {
+        Object.assign(console, { log, error });
+      }
+    };
     try {
-      return await canICommand([...args, '--why', '--kubeconfig', server.kubeconfig]);
+      for (const user of ['jane', 'Łukasz'])
+        await server.kubectl(
+          `create rolebinding ${user === 'jane' ? user : 'other'} --clusterrole=view --user=${user}`,
+        );
+      for (const [args, code, says] of questions) {
+        t.is(await ask(args), code, args.join(' '));
+        t.regex(told.join('\n'), says, args.join(' '));
+      }
+      await t.throwsAsync(ask(['get', 'pods', '--as', 'a\nb']), { message: /must not contain line breaks/ });
+      // The suggested commands grant exactly the missing permission.
+      for (const args of [
+        ['impersonate', 'users', 'eve', ...JANE],
+        ['get', '/metrics', ...JANE],
+      ]) {
+        t.is(await ask(args), 1);
+        for (const line of told.slice(-2)) await server.kubectl(line.trim().replace(/^kubectl /, ''));
+        t.is(await ask(args), 0, told.join('\n'));
+      }
+      t.is(await ask(['approve', 'signers', 'example.com/mine', ...JANE]), 1);
+      const [, role = ''] = /^ +echo '(.*)' \| kubectl apply -f -$/m.exec(told.join('\n')) ?? [];
+      await server.kubectl('apply -f -', role);
+      await server.kubectl((told.at(-1) ?? '').trim().replace(/^kubectl /, ''));
+      t.is(await ask(['approve', 'signers', 'example.com/mine', ...JANE]), 0);
     } finally {
-      Object.assign(console, { log, error });
+      await server.stop();
     }
-  };
-  try {
-    for (const user of ['jane', 'Łukasz'])
-      await server.kubectl(`create rolebinding ${user === 'jane' ? user : 'other'} --clusterrole=view --user=${user}`);
-    for (const [args, code, says] of questions) {
-      t.is(await ask(args), code, args.join(' '));
-      t.regex(told.join('\n'), says, args.join(' '));
-    }
-    await t.throwsAsync(ask(['get', 'pods', '--as', 'a\nb']), { message: /must not contain line breaks/ });
-    // The advice gives exactly what was missing.
-    for (const args of [
-      ['impersonate', 'users', 'eve', ...JANE],
-      ['get', '/metrics', ...JANE],
-    ]) {
-      t.is(await ask(args), 1);
-      for (const line of told.slice(-2)) await server.kubectl(line.trim().replace(/^kubectl /, ''));
-      t.is(await ask(args), 0, told.join('\n'));
-    }
-    t.is(await ask(['approve', 'signers', 'example.com/mine', ...JANE]), 1);
-    const [, role = ''] = /^ +echo '(.*)' \| kubectl apply -f -$/m.exec(told.join('\n')) ?? [];
-    await server.kubectl('apply -f -', role);
-    await server.kubectl((told.at(-1) ?? '').trim().replace(/^kubectl /, ''));
-    t.is(await ask(['approve', 'signers', 'example.com/mine', ...JANE]), 0);
-  } finally {
-    await server.stop();
-  }
-});
+  },
+);

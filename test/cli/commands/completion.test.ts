@@ -1,4 +1,4 @@
-/** Words that shells complete after `kontiki`, typed into the shells themselves. */
+/** Tests the completion of `kontiki` command lines in the real shells. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,7 @@ users:
 - name: kontiki-admin
 `;
 
-/** What is typed, and all that fits there. */
+/** Each row has the typed text and all expected completions. */
 const CASES: readonly [typed: string, offered: string[]][] = [
   ['kontiki transfer', ['transfer-leader']],
   ['kontiki token ', ['create', 'list', 'withdraw']],
@@ -44,7 +44,7 @@ test.before(async () => {
     writeFileSync(join(folder, `kontiki.${shell}`), completionFor(shell, commands));
 });
 
-/** Runs a script of the shell, which gets one typed text a line and answers with a line for each. */
+/** Runs a shell script that reads one typed text per line and prints one line of completions for each. */
 function answersOf(shell: Shell, script: string, typed: readonly string[]): string[] {
   const answer = execFileSync(findProgram(shell) ?? shell, [...(shell === 'zsh' ? ['-f'] : []), '-c', script], {
     cwd: folder,
@@ -70,7 +70,7 @@ done`;
     CASES.map(([typed]) => typed),
   );
   for (const [at, [typed, offered]] of CASES.entries())
-    // With a directory the shell adds the slash itself.
+    // The shell itself appends the slash to a directory.
     t.deepEqual(
       answers[at]?.split(' ').toSorted(),
       offered.map((word) => word.replace('/', '')),
@@ -89,7 +89,7 @@ while read -l line; echo (complete -C $line | string replace -r '\\t.*' ''); end
   for (const [at, [typed, offered]] of CASES.entries()) t.deepEqual(answers[at]?.split(' ').toSorted(), offered, typed);
 });
 
-/** Completes a word only where one thing fits, so it gets the first letters of one. */
+/** zsh completes a word only when there is a single match, so the test types the first letters of one. */
 needs('zsh', isThere('zsh'))('zsh', (t) => {
   writeFileSync(
     join(folder, '.zshrc'),
@@ -120,7 +120,7 @@ zpty -d typist`;
   for (const [at, { typed, whole }] of cases.entries()) t.is(answers[at]?.trimEnd(), whole, typed);
 });
 
-test('every flag of every command is there, with a value where it takes one', async (t) => {
+test('the fish completion lists every flag of every command, and marks those that take a value', async (t) => {
   const commands = await describeCommands();
   const text = completionFor('fish', commands);
   for (const { name, forms } of commands)

@@ -1,4 +1,7 @@
-/** What commands say and leave of a cluster that does not run. It has only its files, and its engine only answers questions. */
+/**
+ * Tests what commands print and what they leave unchanged for a stopped cluster. The cluster consists only of its
+ * files, and its fake engine only answers queries.
+ */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,7 +15,7 @@ import test, { type ExecutionContext } from 'ava';
 const MAIN = fileURLToPath(import.meta.resolve('#src/main.ts'));
 const NAME = 'kontiki-0a1b2c3d';
 
-/** Until the end of the test, the cluster's port is in use, so that no node can start. */
+/** Creates the files of a stopped cluster. Its port is held until the test ends, so that no node can start. */
 async function clusterOf(t: ExecutionContext, placement: 'machine' | 'container') {
   const folder = mkdtempSync(join(tmpdir(), 'kt-existing-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
@@ -37,7 +40,9 @@ async function clusterOf(t: ExecutionContext, placement: 'machine' | 'container'
     file,
     port,
     engine,
-    /** The engine has no container. Returns the requests that would change something, as they come. */
+    /**
+     * Starts a fake engine without containers. Returns a list that collects the requests that would change something.
+     */
     startEngine: async ({ hasVolume }: { hasVolume: boolean }): Promise<string[]> => {
       const changes: string[] = [];
       const answers: Record<string, unknown> = {
@@ -90,18 +95,18 @@ for (const [what, runtime, message] of [
     t.true(existsSync(file));
   });
 
-test('up without an engine names the address that did not answer, and falls back to processes', async (t) => {
+test('`kontiki up` without an engine names the address that did not respond, and falls back to the process runtime', async (t) => {
   const { kontiki, engine } = await clusterOf(t, 'machine');
   const { text } = await kontiki('up');
   t.true(text.includes(`no container engine at ${engine} (DOCKER_HOST), using the process runtime`), text);
 });
 
-test('up of a cluster in a container without its engine does not advise another runtime', async (t) => {
+test('`kontiki up` for a containerized cluster whose engine is down does not suggest another runtime', async (t) => {
   const { kontiki } = await clusterOf(t, 'container');
   t.regex((await kontiki('up')).text, /no Docker engine answers at .*; start it, or set DOCKER_HOST to its address \(/);
 });
 
-test('up with another range than the cluster has prints only the refusal', async (t) => {
+test("`kontiki up` with a --pod-range that differs from the cluster's prints only the error", async (t) => {
   const { kontiki, data } = await clusterOf(t, 'machine');
   mkdirSync(join(data, 'n1'));
   writeFileSync(join(data, 'n1/identity.json'), JSON.stringify({ ranges: { pods: '10.64.0.0/16' } }));
@@ -109,7 +114,7 @@ test('up with another range than the cluster has prints only the refusal', async
   t.regex(text, /^kontiki up: --pod-range is 10.60.0.0\/16, but this cluster has 10.64.0.0\/16/);
 });
 
-test("status while the nodes' container is stopped says so, and advises up", async (t) => {
+test("`kontiki status` reports that the nodes' container is stopped, and suggests `up`", async (t) => {
   const { kontiki, startEngine } = await clusterOf(t, 'container');
   await startEngine({ hasVolume: true });
   const { code, text } = await kontiki('status');
@@ -117,7 +122,7 @@ test("status while the nodes' container is stopped says so, and advises up", asy
   t.is(code, 1);
 });
 
-test('down after the volume was removed succeeds, and says that the data is gone', async (t) => {
+test("`kontiki down` succeeds after the cluster's Docker volume was removed, and reports that the data is gone", async (t) => {
   const { kontiki, startEngine } = await clusterOf(t, 'container');
   await startEngine({ hasVolume: false });
   const { code, text } = await kontiki('down');

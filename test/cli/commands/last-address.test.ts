@@ -1,4 +1,4 @@
-/** A node that is started again without flags for it stays where it was. */
+/** Checks that a node restarted without address flags keeps its previous address. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -36,6 +36,6 @@ const cases: [title: string, files: Record<string, string>, args: string[], want
   ['one whose files are damaged', { 'identity.json': '{', 'api-address': 'x' }, [], ['127.0.0.1', 6443, 7443]],
 ];
 for (const [title, files, args, [host, port, peerPort]] of cases)
-  test(`the address of ${title}`, (t) => {
+  test(`addressFlags returns the expected host and ports for ${title}`, (t) => {
     t.deepEqual(addressFlags(readFlags(args, ADDRESS_FLAGS), directoryWith(t, files)), { host, port, peerPort });
   });

@@ -8,7 +8,7 @@ const role = (name: string, verbs: string[], resources: string[], apiGroups = ['
 const jane = { user: 'jane', groups: ['system:authenticated'] };
 const pods = { verb: 'delete', resource: 'pods', group: '', namespace: 'shop' };
 
-test('the narrowest role that exists is named, never one that allows everything', (t) => {
+test('remedyFor suggests the narrowest existing role, never one that allows everything', (t) => {
   const roles = [
     role('all', ['*'], ['*'], ['*']),
     role('system:controller', ['delete'], ['pods']),
@@ -26,7 +26,7 @@ test('the narrowest role that exists is named, never one that allows everything'
   ]);
 });
 
-test('without a fitting role the remedy is a new one, also for accounts, paths and odd names', (t) => {
+test('remedyFor suggests a new role if none fits, also for ServiceAccounts, non-resource paths and names that need quoting', (t) => {
   const account = { user: 'system:serviceaccount:shop:robot', groups: [] };
   const scale = { verb: 'patch', resource: 'deployments', group: 'apps', subresource: 'scale', name: 'web' };
   t.deepEqual(remedyFor(account, scale, []).slice(2), [

@@ -1,4 +1,7 @@
-/** `kontiki net why` to names of clusterset.local: the way through the relays into the other clusters, and what refuses it there. */
+/**
+ * Tests `kontiki net why` for clusterset.local names: the path through the relays into other clusters, and what blocks
+ * it there.
+ */
 import test from 'ava';
 import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
@@ -33,7 +36,7 @@ const pod = (name: string, podIP: string, on: string) => ({
   status: { podIP, phase: 'Running' },
 });
 
-/** The cluster of the client: `web` is behind its relays, `db` is headless. */
+/** The client's cluster. `web` is reached through its relays, and `db` is headless. */
 const here: FlowFacts = {
   pods: [pod('client', '10.64.0.2', 'a1')],
   nodes: [node('a1', '192.0.2.1')],
@@ -56,7 +59,7 @@ const here: FlowFacts = {
   namespaces: [{ metadata: { name: namespace } }],
 };
 
-/** The other one, with equal address ranges. */
+/** The remote cluster, which uses the same address ranges. */
 const there: FlowFacts = {
   pods: [pod('web', '10.64.0.2', 'b1')],
   nodes: [node('b1', '198.51.100.1')],
@@ -79,7 +82,7 @@ interface World {
   relays?: string[];
 }
 
-/** Asks the relays of `here`, as the route of its leader does, and has the leader of `there` answer. */
+/** Queries the relays of `here` as its leader's route does, and lets the leader of `there` respond. */
 function reachOf({
   facts = there,
   exported,
@@ -114,7 +117,7 @@ const ask = async (to: string, world: World = {}, facts = here): Promise<Verdict
 
 const NAME = 'web.shop.svc.clusterset.local';
 
-test('a connection is followed through the relays to the Pod of the other cluster', async (t) => {
+test('`kontiki net why` traces a connection through the relays to the Pod in the other cluster', async (t) => {
   const { passes, steps, decides } = await ask(NAME);
   t.true(passes, decides);
   t.regex(steps.join('\n'), /relay 192\.0\.2\.1:21000[^]*cluster berlin, by its relays 198\.51\.100\.1:8443/);
@@ -124,7 +127,7 @@ test('a connection is followed through the relays to the Pod of the other cluste
   );
 });
 
-test('what refuses it is named, with its cluster', async (t) => {
+test('`kontiki net why` names what blocks a cross-cluster connection, and in which cluster', async (t) => {
   const closed = [{ metadata: { name: 'closed', namespace }, spec: { podSelector: {}, policyTypes: ['Ingress'] } }];
   const facts = {
     ...there,
@@ -148,7 +151,7 @@ test('what refuses it is named, with its cluster', async (t) => {
   t.regex((await ask('other.shop.svc.clusterset.local')).decides, /no cluster exports a Service shop\/other/);
 });
 
-test('an endpoint of a headless Service is followed by its own name, and by that of the Service', async (t) => {
+test("`kontiki net why` traces a remote headless Service's endpoint both by its own name and by the Service's name", async (t) => {
   const pods = [pod('db-0', '10.64.0.7', 'b1')];
   const world = { facts: { ...there, pods }, exported: { 'shop/db/db-0': { ip: '10.64.0.7', ports: [5432] } } };
   for (const name of ['db.shop.svc.clusterset.local', 'db-0.berlin.db.shop.svc.clusterset.local']) {
@@ -159,7 +162,7 @@ test('an endpoint of a headless Service is followed by its own name, and by that
   t.regex((await ask('db-1.berlin.db.shop.svc.clusterset.local', world)).decides, /no ready endpoint has the name/);
 });
 
-test('a question about no port of a Service is refused by name', (t) => {
+test('parseAskedPort rejects a query without a valid Service and port with FEDERATION_REQUEST', (t) => {
   const bad: Partial<Record<keyof AskedPort, string>>[] = [
     {},
     { service: 'web', port: '80' },

@@ -1,4 +1,4 @@
-/** Flags of `kontiki server`, and what its machine has to offer before a cluster lets it in. */
+/** Tests the flags of `kontiki server`, and the checks of its machine before it joins a cluster. */
 import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
 import { PLAIN_FLAGS, settingsFrom } from '#src/cli/commands/node-settings.ts';
@@ -9,7 +9,7 @@ import { parseNodeConfig } from '#src/node/config.ts';
 const configOf = (...args: string[]) =>
   parseNodeConfig(settingsFrom(readFlags(['--name', 'a', ...args], PLAIN_FLAGS), 'data'));
 
-test('--peers says where the others are', (t) => {
+test("--peers sets the other nodes' addresses, and rejects entries that are not NAME=HOST:PORT", (t) => {
   t.deepEqual(configOf().peers, {});
   t.deepEqual(configOf('--peers', 'b=192.0.2.12:7443,c=host:7444').peers, { b: '192.0.2.12:7443', c: 'host:7444' });
   t.throws(() => configOf('--peers', 'b:7443'), {
@@ -19,7 +19,7 @@ test('--peers says where the others are', (t) => {
   t.throws(() => configOf('--peers', 'b=192.0.2.12'), { code: 'CONFIG_INVALID', message: /'peers\.b'/ });
 });
 
-test('an address that the machine does not have, or a port that is taken, is told before the cluster is asked', async (t) => {
+test('requireOwnAddresses rejects a port in use and an address that the machine does not have', async (t) => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());

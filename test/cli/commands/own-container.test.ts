@@ -1,4 +1,4 @@
-/** `kontiki down` inside the container of a node has to know that it ends with the node. */
+/** Tests how `kontiki down` inside a node's container detects that stopping the node also stops the container. */
 import test from 'ava';
 import { isMainOf } from '#src/cli/commands/own-container.ts';
 
@@ -13,4 +13,5 @@ for (const [title, first, node, want] of [
   ['the first process of a machine', ['/sbin/init', 'splash'], NODE, false],
   ['a node that has ended', ['/sbin/docker-init', '--', '/usr/bin/kontiki', ...SERVER], [], false],
 ] as const)
-  test(`a node is the main process of its container: ${title}`, (t) => t.is(isMainOf(first, node), want));
+  test(`isMainOf decides whether a node is its container's main process: ${title}`, (t) =>
+    t.is(isMainOf(first, node), want));

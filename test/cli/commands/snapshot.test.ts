@@ -1,4 +1,4 @@
-/** A backup that does not come to its end. */
+/** Tests a backup that is interrupted before it finishes. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,7 @@ import { createTrust, issueAdmin } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';
 
-test('Ctrl-C while a node does not answer: no file is left', async (t) => {
+test('interrupting a backup with Ctrl-C while the node does not respond leaves no file behind', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-save-'));
   const silent = createServer(() => undefined).listen(0, '127.0.0.1');
   t.teardown(() => {

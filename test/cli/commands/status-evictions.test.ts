@@ -13,7 +13,7 @@ const failed = (name: string, reason: string, message: string): Pod => ({
   status: { phase: 'Failed', reason, message },
 });
 
-test('status names the node that is short, and counts evicted Pods by their cause', (t) => {
+test('`kontiki status` names the node under resource pressure, and counts evicted Pods by cause', (t) => {
   const lines = describeEvictions(
     [node('n1', 'False'), node('n2', 'True')],
     [

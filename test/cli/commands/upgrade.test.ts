@@ -1,4 +1,7 @@
-/** What `kontiki upgrade` finds out about a file before it changes anything, and how the program is replaced and brought back. */
+/**
+ * Tests how `kontiki upgrade` inspects a release file before it changes anything, and how it replaces and rolls back
+ * the program.
+ */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -11,7 +14,7 @@ import { readRelease, type Release } from '#src/cli/upgrade/release-file.ts';
 import { PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
-/** One after the other: a release that is unpacked removes the oldest of the folder that they share. */
+/** These tests run serially, because unpacking a release removes the oldest one from the folder that they share. */
 const onLinux = needs('Linux', process.platform === 'linux', { serial: true });
 
 const MACHINE = process.arch === 'x64' ? 'x86_64' : 'aarch64';
@@ -19,7 +22,7 @@ const folder = mkdtempSync(join(tmpdir(), 'kt-upgrade-'));
 process.env['KONTIKI_PROGRAM'] = join(folder, 'programs');
 test.after.always(() => rmSync(folder, { recursive: true }));
 
-/** A release as `npm run build` writes it, whose program is a small script. */
+/** Builds a release file in the format of `npm run build`, whose program is a small script. */
 function makeRelease(name: string, { says, machine = MACHINE }: { says: string; machine?: string }): Buffer {
   const program = join(folder, `${name}.program`);
   mkdirSync(join(program, 'bin'), { recursive: true });
@@ -42,7 +45,7 @@ function makeRelease(name: string, { says, machine = MACHINE }: { says: string; 
 
 const GOOD = "echo 'kontiki 9.9.9+abc, serves Kubernetes v1, command versions 1 to 3, node 26'";
 
-onLinux('a release tells its version and what it can read', async (t) => {
+onLinux("readRelease returns a release's version and the highest command version that it can read", async (t) => {
   const path = join(folder, 'good');
   writeFileSync(path, makeRelease('good', { says: GOOD }));
   const begunMs = Date.now() - 1000;
@@ -69,13 +72,13 @@ const refused: [title: string, content: () => Buffer, message: RegExp][] = [
   ['that is none', () => Buffer.from('#!/bin/sh\n'), /neither the one file/],
 ];
 for (const [title, content, message] of refused)
-  onLinux(`a release ${title} is refused`, async (t) => {
+  onLinux(`readRelease rejects a release ${title}`, async (t) => {
     const path = join(folder, title.replaceAll(' ', '-'));
     writeFileSync(path, content());
     await t.throwsAsync(readRelease(path), { code: 'CLI_NO_RELEASE', message });
   });
 
-test('a release that cannot read the data is refused by the version of its commands', (t) => {
+test("requireReadable rejects a release that cannot read the node's command version", (t) => {
   const release: Release = { path: 'x', form: 'executable', version: '0.1.0', commandVersionMax: 1 };
   const node = (commandVersion: number) => ({ replica: { commandVersion } }) as Parameters<typeof requireReadable>[1];
   t.notThrows(() => requireReadable(release, node(1)));
@@ -90,7 +93,7 @@ test('a release that cannot read the data is refused by the version of its comma
   t.throws(() => requireReadable(release, undefined), { code: 'CLI_DATA_FORMAT' }, 'a node that does not answer');
 });
 
-test('the program is replaced as a whole, and brought back', async (t) => {
+test('install replaces the program file atomically, and can roll it back', async (t) => {
   const home = mkdtempSync(join(folder, 'bin-'));
   const file = join(home, 'kontiki');
   const next = join(folder, 'next');

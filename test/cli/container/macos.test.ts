@@ -1,4 +1,4 @@
-/** The command line on macOS. Only the platform's name stands in for it. */
+/** Tests the CLI on macOS, simulated only by overriding process.platform. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ for (const [args, message] of [
   [['up', '--host', '127.0.0.1'], /a node that other machines join needs Linux/],
   [['join', 'token@127.0.0.1:1'], /a node that joins other machines needs Linux/],
 ] as const)
-  test(`kontiki ${args.join(' ')} on macOS without an engine says what is needed, and creates nothing`, (t) => {
+  test(`kontiki ${args.join(' ')} on macOS without an engine reports what is needed, and creates nothing`, (t) => {
     const folder = mkdtempSync(join(tmpdir(), 'kt-macos-'));
     t.teardown(() => rmSync(folder, { recursive: true }));
     const data = join(folder, 'data');

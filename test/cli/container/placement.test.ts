@@ -1,4 +1,4 @@
-/** Where the nodes of a new local cluster run. */
+/** Tests whether the nodes of a new local cluster run on the machine or in a container. */
 import test from 'ava';
 import { engineFacts } from '#src/cli/container/engine.ts';
 import { choosePlacement, type Machine } from '#src/cli/container/placement.ts';
@@ -28,7 +28,7 @@ for (const [name, wanted, runtime, expected] of [
   ['macOS with an engine', 'auto', 'auto', 'container'],
   ['macOS with an engine', 'auto', 'process', 'container'],
 ] as const)
-  test(`${name}, --nodes-in ${wanted} --runtime ${runtime}: ${expected}`, async (t) => {
+  test(`choosePlacement for ${name} with --nodes-in ${wanted} --runtime ${runtime} returns ${expected}`, async (t) => {
     t.is(await choosePlacement(wanted, runtime, MACHINES[name]), expected);
   });
 
@@ -38,11 +38,11 @@ for (const [name, wanted, runtime, message] of [
   ['Linux without an engine', 'container', 'auto', /--nodes-in container needs a Docker engine/],
   ['root with an engine', 'container', 'containerd', /--runtime is 'containerd'/],
 ] as const)
-  test(`${name}, --nodes-in ${wanted} --runtime ${runtime}: refused with the reason`, async (t) => {
+  test(`choosePlacement for ${name} rejects --nodes-in ${wanted} --runtime ${runtime} with the reason`, async (t) => {
     await t.throwsAsync(choosePlacement(wanted, runtime, MACHINES[name]), { message });
   });
 
-test('only an engine on this system is mounted by the socket that the user has for it', (t) => {
+test("the user's engine socket is mounted into the nodes' container only if the engine runs on this system", (t) => {
   const here = { kernel: '6.8.0', socketPath: '/run/user/1000/docker.sock' };
   const info = { KernelVersion: '6.8.0', Architecture: 'aarch64', SecurityOptions: ['name=rootless'] };
   t.deepEqual(engineFacts(info, here), {

@@ -1,11 +1,11 @@
-/** The packages that go into the nodes' image. */
+/** Tests which npm packages are copied into the nodes' image. */
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import test from 'ava';
 import { packageEntries } from '#src/cli/container/program-files.ts';
 
-test('an installed package brings what it requires, hoisted, nested or linked, and nothing else of its project', (t) => {
+test("the nodes' image includes an installed package's hoisted, nested and linked dependencies, and nothing else of its project", (t) => {
   const project = realpathSync(mkdtempSync(join(tmpdir(), 'kt-packages-')));
   t.teardown(() => rmSync(project, { recursive: true }));
   const packages = {

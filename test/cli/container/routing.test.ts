@@ -18,7 +18,7 @@ function dataWith(t: ExecutionContext, record: unknown): string {
 
 const RECORD = { version: 1, name: 'kontiki-0a1b2c3d', engine: 'unix:///run/engine.sock', shape: SHAPE };
 
-test('commands that need processes or files of nodes run in the container, and requests on the host', (t) => {
+test("commands that need the nodes' processes or files run in the container, and API requests run on the host", (t) => {
   const data = dataWith(t, RECORD);
   t.is(containerClusterOf('down', ['--data', data]), data);
   t.is(containerClusterOf('stop', ['n1', `--data=${data}/`]), data);
@@ -29,7 +29,7 @@ test('commands that need processes or files of nodes run in the container, and r
   t.is(containerClusterOf('down', ['--data', `${data}/other`]), undefined);
 });
 
-test('only the data directory and its nodes get the paths of the container', (t) => {
+test('argumentsInside translates only the data directory and its node directories to container paths', (t) => {
   const directory = { outside: process.cwd(), inside: '/volume/cluster' };
   const inside = (command: string, ...args: string[]): string => argumentsInside(command, args, directory).join(' ');
   t.is(inside('stop', 'n1', '--data=.'), 'n1 --data /volume/cluster');
@@ -39,7 +39,7 @@ test('only the data directory and its nodes get the paths of the container', (t)
   t.is(inside('snapshot', 'save', 'file', '--from', 'n1'), 'save file --from /volume/cluster/n1');
 });
 
-test("messages name the user's data directory, and logs as docker cp takes them", (t) => {
+test("withOutsidePaths shows the user's data directory in messages, and log files in `docker cp` form", (t) => {
   const container = { name: 'kontiki-1', directory: '/volume/cluster', layout: { directory: '/home/ann/data' } };
   t.is(
     withOutsidePaths('/volume/cluster/n1 is in use; see /volume/cluster/n1.log', container),
@@ -47,7 +47,7 @@ test("messages name the user's data directory, and logs as docker cp takes them"
   );
 });
 
-test('requests find the ports in container.json; code that needs the processes is refused', (t) => {
+test('readCluster reads the ports from container.json, and readShape refuses with CLI_IN_CONTAINER', (t) => {
   const layout = layoutOf(dataWith(t, RECORD));
   t.deepEqual(readCluster(layout), SHAPE);
   t.throws(() => readShape(layout), { code: 'CLI_IN_CONTAINER' });

@@ -1,4 +1,4 @@
-/** The tunnel into the nodes' container, with its real far end as a child process. */
+/** Tests the tunnel into the nodes' container, with its real remote end running as a child process. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -33,7 +33,7 @@ async function fixture(t: ExecutionContext) {
   const tunnel = await openTunnel({ readable: child.stdout, writable: child.stdin }, (text) =>
     kubeconfigs.dispatchEvent(new Event(text)),
   );
-  /** A client of `port`, through the tunnel. */
+  /** Connects to `port` through the tunnel. */
   async function dial(port: number): Promise<Socket> {
     const near = await serve(t, (client) => tunnel.forward(client, port));
     const socket = connect({ host: '127.0.0.1', port: near, allowHalfOpen: true });
@@ -46,7 +46,7 @@ async function fixture(t: ExecutionContext) {
 const ended = (socket: Socket): Promise<unknown> =>
   new Promise((resolve) => void socket.resume().once('end', resolve).once('close', resolve));
 
-test('a large exchange passes whole after its client has half closed, while another client reads nothing', async (t) => {
+test('the tunnel carries a large exchange intact after its client has half-closed, while another client reads nothing', async (t) => {
   const { dial } = await fixture(t);
   const data = randomBytes(8 * 1024 * 1024);
   const flood = await serve(t, (socket) => {
@@ -64,7 +64,7 @@ test('a large exchange passes whole after its client has half closed, while anot
   t.true((await buffer(client)).equals(data));
 });
 
-test('a port without a server ends its client, and a client that aborts ends its server', async (t) => {
+test('the tunnel closes a client whose port has no server, and closes the server side when a client aborts', async (t) => {
   const { dial } = await fixture(t);
   const closed = createServer().listen(0, '127.0.0.1');
   await once(closed, 'listening');
@@ -80,7 +80,7 @@ test('a port without a server ends its client, and a client that aborts ends its
   server.destroy();
 });
 
-test('a renewed kubeconfig arrives, and the end of the far side closes the tunnel and its clients', async (t) => {
+test('the tunnel delivers a renewed kubeconfig, and closes with its clients when the remote end exits', async (t) => {
   const { child, tunnel, dial, kubeconfig, kubeconfigs } = await fixture(t);
   const client = await dial(await serve(t, (socket) => socket.on('error', () => undefined).write('hello')));
   await once(client, 'data');

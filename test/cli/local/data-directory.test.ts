@@ -1,4 +1,4 @@
-/** What the tools do to a data directory before they change it. */
+/** Tests how the CLI tools copy a data directory before they change it. */
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { copyDurably } from '#src/cli/local/data-directory.ts';
 
-test('what belongs to containers is not copied, whatever links they left there, nor are sockets', async (t) => {
+test("copying a data directory skips containers' files, including their symlinks, and sockets", async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-copy-'));
   t.teardown(() => rmSync(root, { recursive: true }));
   const volume = join(root, 'n1/runtime/volumes/cache');
@@ -14,9 +14,9 @@ test('what belongs to containers is not copied, whatever links they left there, 
   writeFileSync(join(root, 'n1/identity.json'), '{}');
   const links = { inside: '/app/only/in/the/container', circle: '..', data: '../cache' };
   for (const [name, target] of Object.entries(links)) symlinkSync(target, join(volume, name));
-  // In use by a driver of volumes, or left by a node that was killed.
+  // These folders may be in use by a volume driver, or left over from a killed node.
   for (const name of ['kubelet/pods/u1', 'logs/pods']) mkdirSync(join(root, 'n1', name), { recursive: true });
-  // Of the workers of the API.
+  // The folder with the API workers' socket.
   mkdirSync(join(root, 'n1/api-worker'));
   const server = createServer();
   await new Promise<void>((resolve) => void server.listen(join(root, 'n1/api-worker/node.sock'), resolve));

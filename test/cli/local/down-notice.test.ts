@@ -1,4 +1,4 @@
-/** An `up` in the foreground ends when its cluster is ended elsewhere, and on Ctrl-C. */
+/** Checks that a foreground `kontiki up` exits when its cluster is stopped from elsewhere, and on Ctrl-C. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ function clusterIn(t: ExecutionContext): Layout {
 
 const never = new AbortController().signal;
 
-test('another terminal types down, once and again', async (t) => {
+test('untilEnded resolves each time `kontiki down` is run from another terminal', async (t) => {
   const layout = clusterIn(t);
   for (let times = 0; times < 2; times += 1) {
     const ended = untilEnded(layout, never);
@@ -24,7 +24,7 @@ test('another terminal types down, once and again', async (t) => {
   }
 });
 
-test('the cluster is made anew, or its directory goes', async (t) => {
+test('untilEnded resolves when the cluster is re-created or its directory is removed', async (t) => {
   const layout = clusterIn(t);
   const replaced = untilEnded(layout, never);
   rmSync(layout.shapeFile);
@@ -35,7 +35,7 @@ test('the cluster is made anew, or its directory goes', async (t) => {
   t.true(await gone);
 });
 
-test('Ctrl-C is no end by others', async (t) => {
+test('untilEnded returns false after Ctrl-C', async (t) => {
   const interrupt = new AbortController();
   const ended = untilEnded(clusterIn(t), interrupt.signal);
   interrupt.abort();

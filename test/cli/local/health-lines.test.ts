@@ -15,7 +15,7 @@ const linesOf = (...nodes: object[]): string[] =>
     })),
   ).map(([mark, , text]) => `${mark} ${text}`);
 
-test('a test that only one node runs has its own line, and a failure on one node is not hidden by the others', (t) => {
+test('a self-test that only one node runs gets its own line, and a failure on one node is not hidden by the others', (t) => {
   const first = { services: PASSED, dns: { result: 'not measured', detail: 'no' }, container: PASSED };
   t.deepEqual(linesOf(first, { services: PASSED, dns: FAILED }), [
     '✔ passed on every node: Services',
@@ -24,7 +24,7 @@ test('a test that only one node runs has its own line, and a failure on one node
   ]);
 });
 
-test("a test from the machine says nothing of Pods in the engine's network, unless it fails", (t) => {
+test("a self-test passed from the host is shown as not measured for Pods on the engine's bridge, but a failure is shown", (t) => {
   const seen = (services: TestResult): object =>
     onPathOfPods({ services, dns: PASSED }, { podNetwork: 'bridge', hasResolver: true });
   t.regex(

@@ -1,4 +1,4 @@
-/** What is found out about a machine before anything is started: ports that are taken, a disk without room. */
+/** Tests the preflight checks of a machine: ports in use and a full disk. */
 import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
@@ -10,7 +10,7 @@ import { needs } from '#test/support/needs.ts';
 
 const FULL = '/dev/full';
 
-needs(FULL, existsSync(FULL))('a full disk is named, and keeps nothing of the look at it', (t) => {
+needs(FULL, existsSync(FULL))('the preflight check reports a full disk and leaves no probe file behind', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-full-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   symlinkSync(FULL, join(directory, '.preflight'));
@@ -18,13 +18,13 @@ needs(FULL, existsSync(FULL))('a full disk is named, and keeps nothing of the lo
   t.deepEqual(readdirSync(directory), []);
 });
 
-test('a port that is in use is named, with one that is free with all that follow', async (t) => {
+test('the preflight check names a port in use, and suggests a base port whose whole range is free', async (t) => {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
   try {
     const needed = (from: number): { port: number }[] => [{ port: from }, { port: from + 1 }];
-    // The row that begins ten below would need the port that is taken.
+    // The search goes in steps of ten, and its candidate just below `port` would need the taken port.
     const free = (await freePortFrom(port - 11, 65_000, needed)) ?? 0;
     t.true(free > port && (free - port + 11) % 10 === 0, `${free} instead of ${port}`);
     const instead = (): Promise<string> => Promise.resolve(`or use --port ${free}`);

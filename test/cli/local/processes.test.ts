@@ -1,4 +1,4 @@
-/** What the tools know of the processes of a local cluster. */
+/** Tests how the CLI finds the processes and logs of a local cluster. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -11,14 +11,14 @@ const directory = mkdtempSync(join(tmpdir(), 'kt-processes-'));
 const layout = layoutOf(directory);
 test.after.always(() => rmSync(directory, { recursive: true }));
 
-test('the end of a log, however long it is', (t) => {
+test("logTail returns the last lines of a node's log, however long it is", (t) => {
   t.is(logTail(layout, 'n1'), '');
   writeFileSync(layout.log('n1'), `${'a line\n'.repeat(20_000)}last but one\nlast\n`);
   t.is(logTail(layout, 'n1', 2), 'last but one\nlast');
   t.is(logTail(layout, 'n1').split('\n').length, 5);
 });
 
-test('a file without a pid is one of a process that is gone; what is no record is told', (t) => {
+test('runningPid treats an empty or stale pid file as no process, and rejects a malformed one', (t) => {
   writeFileSync(layout.pid('n2'), '');
   t.is(runningPid(layout, 'n2'), undefined);
   writeFileSync(layout.pid('n2'), '{"pid": 1, "started": "of another process"}');
@@ -27,7 +27,7 @@ test('a file without a pid is one of a process that is gone; what is no record i
   t.throws(() => runningPid(layout, 'n2'), { code: 'CLI_PID_FILE', message: /n2\.pid cannot be read/ });
 });
 
-test('the unit of systemd that a process was started in', (t) => {
+test("unitIn finds a process's systemd unit from its cgroup", (t) => {
   t.deepEqual(unitIn('0::/system.slice/kontiki.service\n'), { name: 'kontiki.service', isOfUser: false });
   t.deepEqual(
     unitIn('4:memory:/a.service\n1:name=systemd:/system.slice/kontiki.service\n0::/\n')?.name,
@@ -39,7 +39,7 @@ test('the unit of systemd that a process was started in', (t) => {
     t.is(unitIn(none), undefined, none);
 });
 
-test('the journal is told what a line is worth', (t) => {
+test('journalLine prefixes a log line with the syslog priority of its level', (t) => {
   t.is(journalLine('12:03:44.120 WARN  raft: INFO\n'), '<4>12:03:44.120 WARN  raft: INFO\n');
   t.is(journalLine('12:03:44.120 ERROR a: b\n').slice(0, 3), '<3>');
   t.is(journalLine('something else\n').slice(0, 3), '<6>');

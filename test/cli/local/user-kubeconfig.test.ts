@@ -1,4 +1,4 @@
-/** As whom commands ask: by the rules of kubectl. */
+/** Checks that commands choose their credentials by the same rules as kubectl. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,7 +34,7 @@ const users = file('users.yaml', {
 });
 const flags = (...args: string[]) => readFlags(args, FLAGS, 'any');
 
-test.serial('KUBECONFIG counts, as a list of files, and flags go before it', (t) => {
+test.serial('KUBECONFIG is read as a list of files, and flags take precedence over it', (t) => {
   process.env['KUBECONFIG'] = [contexts, join(folder, 'missing.yaml'), users].join(':');
   const paths = kubeconfigsOf(flags()) ?? [];
   t.like(credentialsIn(...paths), { server: 'https://192.0.2.1:6443', token: 'of a file', namespace: 'shop' });
@@ -44,7 +44,7 @@ test.serial('KUBECONFIG counts, as a list of files, and flags go before it', (t)
   t.deepEqual(askerOf(flags('--data', 'elsewhere')), { namespace: 'default', user: undefined });
 });
 
-test.serial('what is wrong with the files is told', (t) => {
+test.serial('an incomplete or missing kubeconfig is reported with its path and the reason', (t) => {
   process.env['KUBECONFIG'] = contexts;
   t.throws(() => askerOf(flags()), { message: /contexts\.yaml cannot be used: it has no user 'jane'/ });
   process.env['KUBECONFIG'] = join(folder, 'missing.yaml');

@@ -23,14 +23,14 @@ function unitsOf(t: ExecutionContext, files: Record<string, string>): InstalledU
 }
 
 for (const data of ['/var/lib/kontiki', '/srv/my node', '/srv/100%$HOME', String.raw`/srv/a"b\c'd`])
-  test(`a unit that is written for ${data} is read back with that directory`, (t) => {
+  test(`a systemd unit written for ${data} is parsed back with that data directory`, (t) => {
     const program = ['/opt/my kontiki/node', '--flag=1', '/opt/my kontiki/src/main.ts'];
     t.like(unitsOf(t, { 'etc/kontiki.service': unitText({ program, data }) }), [
       { name: 'kontiki.service', program, data, settings: '/etc/kontiki/node.yaml' },
     ]);
   });
 
-test('the unit of a checkout is found when no path has the word kontiki', (t) => {
+test('the systemd unit of a checkout is found even if none of its paths contains "kontiki"', (t) => {
   const program = ['/srv/checkout/node_modules/.bin/node', '/srv/checkout/src/main.ts'];
   t.like(unitsOf(t, { 'etc/kontiki.service': unitText({ program, data: '/srv/data' }) }), [
     { program, data: '/srv/data' },
@@ -42,7 +42,7 @@ test("a drop-in changes the data directory of the package's unit", (t) => {
   t.like(unitsOf(t, files), [{ program: ['/usr/bin/kontiki'], data: '/srv/k' }]);
 });
 
-test("a masked unit hides the package's", (t) => {
+test("a masked systemd unit hides the package's unit", (t) => {
   t.deepEqual(unitsOf(t, { 'lib/kontiki.service': PACKAGE_UNIT, 'etc/kontiki.service': '' }), []);
 });
 
@@ -58,7 +58,7 @@ ExecStart=/usr/bin/node \\
   ]);
 });
 
-test('units of other programs, and paths from variables, are not taken for nodes', (t) => {
+test('units of other programs, and units whose data path is a variable, are not treated as nodes', (t) => {
   const files = {
     'etc/other.service': '[Service]\nExecStart=/usr/bin/other server --data /var/lib/kontiki-like\n',
     'etc/backup.service': '[Service]\nExecStart=/usr/bin/kontiki backup now --data /var/lib/kontiki\n',
@@ -67,14 +67,14 @@ test('units of other programs, and paths from variables, are not taken for nodes
   t.deepEqual(unitsOf(t, files), []);
 });
 
-test('a unit has a node only when its settings file has more than comments', (t) => {
+test("hasNode is true only if the unit's settings file contains more than comments", (t) => {
   const root = folderWith(t, { sample: '# name: a\n\n', real: '# mine\nname: a\n' });
   const has = (file: string): boolean =>
     hasNode({ name: '', files: [], program: [], data: '', settings: join(root, file) });
   t.deepEqual(['missing', 'sample', 'real'].map(has), [false, false, true]);
 });
 
-test("the unit inherits the proxy and the engine, and keeps the operator's own lines", (t) => {
+test("the unit's environment file inherits the proxy and engine variables, and keeps the operator's own lines", (t) => {
   const environment = { HTTPS_PROXY: 'http://u:p$"@proxy:3128', DOCKER_HOST: '', AWS_SECRET_ACCESS_KEY: 'secret' };
   t.is(
     withVariables('HTTPS_PROXY=old\nOWN=1\n', environment),
@@ -84,6 +84,6 @@ HTTPS_PROXY="http://u:p\$\"@proxy:3128"
   );
 });
 
-test('no test installs a unit on the machine that runs it', (t) => {
+test('KONTIKI_SYSTEMD is off in tests, so that no test installs a unit on the machine that runs it', (t) => {
   t.is(whyNoUnit({ host: '192.0.2.1', isBackground: false }), 'KONTIKI_SYSTEMD is off');
 });

@@ -1,9 +1,9 @@
-/** What `kontiki up --host` changes in the settings of a node whose machine has another address. */
+/** Tests what `kontiki up --host` changes in the settings of a node whose machine has a new address. */
 import test from 'ava';
 import { parseDocument } from 'yaml';
 import { moveTo } from '#src/cli/machine/moved.ts';
 
-test('the addresses of the API and of the links follow, and all else stays', (t) => {
+test('moveTo updates the API and peer addresses, and keeps all other settings and comments', (t) => {
   const settings = parseDocument(`name: a # as the team calls it
 api: { host: 192.0.2.1, port: 6500 }
 peer: { host: 192.0.2.1, port: 7600, advertise: '192.0.2.1:7600' }

@@ -15,7 +15,7 @@ function fileWith(t: ExecutionContext, text?: string): string {
   return join(folder, 'node.yaml');
 }
 
-test("a first start fills the package's file of comments, hides it from other users, and can be undone", async (t) => {
+test("a first start fills in the package's comment-only settings file with mode 0600, and can be undone", async (t) => {
   const file = fileWith(t, '# name: sample\n');
   const undo = await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
   t.deepEqual(settingsIn(file), FIRST);

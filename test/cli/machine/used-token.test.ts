@@ -1,4 +1,4 @@
-/** What a machine keeps of its join token. */
+/** Tests whether a machine removes its join token after joining. */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -19,21 +19,22 @@ for (const [form, text] of Object.entries({
   'a field of JSON in a log line': `body="{\\"clientSecret\\":\\"${HIDDEN}\\"}"`,
   'a flag': `server --join-token ${HIDDEN} --name a`,
 }))
-  test(`removed by its form: ${form}`, (t) => t.false(redact(text).includes(HIDDEN), redact(text)));
+  test(`redact removes a secret that it recognizes by its format: ${form}`, (t) =>
+    t.false(redact(text).includes(HIDDEN), redact(text)));
 
-test('a known value is removed line by line, and as JSON quotes it', (t) => {
+test('the redactor removes a known secret line by line, also in its JSON-quoted form', (t) => {
   const value = 'first "line" here\nsecond line\nok';
   const known = createRedactor([value]);
   t.is(known(`a ${JSON.stringify(value)} b second line ok`), 'a "[removed]\\n[removed]\\nok" b [removed] ok');
 });
 
-test('ordinary lines stay as they are', (t) => {
+test('redact leaves ordinary log lines unchanged', (t) => {
   const line =
     '12:00:01.000 WARN  kubelet: secret "db" not found url=https://192.0.2.1:6443/api/v1 --join-token-file /etc/t';
   t.is(redact(line), line);
 });
 
-test('settings lose secret fields at any depth, and keep the names of files', (t) => {
+test('withoutSecretFields removes secret settings at any depth, and keeps file names', (t) => {
   const found: string[] = [];
   const settings = {
     join: { token: 'a', tokenFile: '/t' },

@@ -27,11 +27,11 @@ const MISTAKES: [unknown, RegExp][] = [
 ];
 
 for (const [options, message] of MISTAKES)
-  test(`options are refused with ${message.source}`, (t) => {
+  test(`readOptions rejects invalid options with the message ${message.source}`, (t) => {
     t.throws(() => readOptions(options), { code: 'TEST_CLUSTER_OPTION', message });
   });
 
-test('without and only select the controllers that run', (t) => {
+test('the options `without` and `only` select the controllers that run', (t) => {
   const all = readOptions({}).controllers;
   t.deepEqual(
     all.filter((name) => !readOptions({ without: ['job', 'scheduler'] }).controllers.includes(name)),

@@ -1,4 +1,7 @@
-/** When `kontiki uninstall` refuses. The command itself runs only on the machines of test/e2e/installed.long.test.ts. */
+/**
+ * Tests when `kontiki uninstall` refuses to run. The command itself runs only on the machines of
+ * test/e2e/installed.long.test.ts.
+ */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +9,7 @@ import test from 'ava';
 import { layoutOf } from '#src/cli/local/layout.ts';
 import { backupRisk, quorumRisk, standingOf } from '#src/cli/uninstall/risks.ts';
 
-/** `a` leads, and `b` is uninstalled. */
+/** In each row `a` is the leader, and `b` is being uninstalled. */
 const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
   ['abc', '', undefined],
   ['abc', 'b', undefined],
@@ -18,7 +21,7 @@ const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
   ['b', '', /b is the last voter/],
 ];
 for (const [voters, silent, risk] of cases)
-  test(`b ${risk ? 'may not' : 'may'} leave the voters ${voters} while '${silent}' are silent`, (t) => {
+  test(`quorumRisk: b ${risk ? 'may not' : 'may'} leave the voters ${voters} while '${silent}' are unresponsive`, (t) => {
     const names = voters.split('');
     const progress = Object.fromEntries(
       names.map((name) => [name, { lastContactMs: silent.includes(name) ? 60_000 : 0 }]),
@@ -34,7 +37,7 @@ test('only the node that the backup schedule names risks the backups', (t) => {
   for (const settings of ['', 'node: a', 'directory: /mnt/b', '{ node: b']) t.is(backupRisk(settings, 'b'), undefined);
 });
 
-test('a server whose cluster does not answer risks its vote and every volume with files', async (t) => {
+test('uninstalling a server whose cluster is unreachable reports its vote and every non-empty volume as at risk', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-uninstall-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   for (const folder of ['runtime/volumes/pvc-empty', 'runtime/volumes/pvc-used/file', 'volumes/copies/pvc-copy'])

@@ -1,4 +1,4 @@
-/** What `kontiki upgrade --plan` says, and when a node may be restarted. */
+/** Tests the output of `kontiki upgrade --plan`, and when a node may be restarted. */
 import test from 'ava';
 import type { View } from '#src/cli/local/view.ts';
 import { gathered } from '#src/cli/machine/findings.ts';
@@ -9,7 +9,10 @@ import type { NodeStatus } from '#src/node/node.ts';
 
 type Seen = Pick<View, 'answers' | 'leader' | 'voice' | 'silent'>;
 
-/** The first voter leads. `silent` members do not answer, `behind` ones lack entries. */
+/**
+ * Builds a view of a cluster led by its first voter. `silent` members do not respond, and `behind` members lack log
+ * entries.
+ */
 function seen(of: {
   voters: string[];
   learners?: string[];
@@ -54,7 +57,7 @@ for (const [title, of, want] of healths)
     else t.regex(trouble ?? '', want);
   });
 
-test('agents and standbys come first, the leader last', (t) => {
+test('the upgrade plan restarts agents and standbys first and the leader last', (t) => {
   const view = seen({ voters: ['b', 'a', 'c'], learners: ['d'] });
   const machines = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ name, release: '0.2.0+aaa' }));
   const plan = planOf(view, { target: { version: '0.3.0+bbb', commandVersionMax: 3 }, findings: {}, machines });
@@ -70,7 +73,7 @@ test('agents and standbys come first, the leader last', (t) => {
   );
 });
 
-test('the plan names what comes first: a version that cannot be read, bad health, errors of machines', (t) => {
+test('the upgrade plan lists what must be fixed first: an unreadable command version, unhealthy members and machine errors', (t) => {
   const older = planOf(seen({ voters: ['a', 'b', 'c'], silent: ['b'] }), {
     target: { version: '0.1.0', commandVersionMax: 1 },
     findings: {
@@ -91,7 +94,7 @@ test('the plan names what comes first: a version that cannot be read, bad health
   t.regex(two.unavailable.join('\n'), /all writes while a voter restarts/);
 });
 
-test('what several machines say alike is said once', (t) => {
+test('the upgrade plan merges identical findings from several machines', (t) => {
   const closed: Finding = { check: 'ports of c', level: 'error', measured: 'no answer', remedy: 'open them' };
   const ready: Finding = { check: 'node', level: 'ok', measured: 'ready' };
   const full: Finding = { check: 'disk-space', level: 'warning', measured: '2 GB' };
