@@ -1,4 +1,7 @@
-/** The node's cache: one list and watch for each resource, however many read it, and what each reader is given. */
+/**
+ * Tests the node's shared cache: one list and one watch per resource however many readers there are, and what each
+ * reader receives.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
@@ -39,7 +42,7 @@ async function fixture() {
   return { ...f, cache, asked, pass: (ms: number) => runFor(f.world, ms) };
 }
 
-test('many readers are one list and one watch, and are given the same objects; it ends with the last of them', async (t) => {
+test('many cache readers share one list, one watch and the same objects, and the watch stops with the last reader', async (t) => {
   const f = await fixture();
   const readers = [f.cache.whole<Pod>(PODS), f.cache.whole<Pod>(PODS), f.cache.metadata(PODS)] as const;
   for (const reader of readers) reader.start();
@@ -69,7 +72,7 @@ test('many readers are one list and one watch, and are given the same objects; i
   );
 });
 
-test('an update of what the cache gave leaves managedFields as they were', async (t) => {
+test('updating an object from the cache leaves its managedFields intact', async (t) => {
   const f = await fixture();
   const pods = f.cache.whole<Pod>(PODS);
   pods.start();
@@ -83,7 +86,7 @@ test('an update of what the cache gave leaves managedFields as they were', async
   t.regex(managed, /f:seen/);
 });
 
-test('a reader of some objects hears of those that enter and leave its selection', async (t) => {
+test('a cache reader with a selection gets events for objects that enter and leave it', async (t) => {
   const f = await fixture();
   const mine = f.cache.whole<Pod>(PODS, { only: { index: byNode, key: 'n1' } });
   const all = f.cache.whole<Pod>(PODS, { indices: { node: byNode } });
@@ -112,7 +115,7 @@ test('a reader of some objects hears of those that enter and leave its selection
   t.deepEqual(names(all.byIndex('node', '')), []);
 });
 
-test('Secrets that one reader selects are held whole, of the others only metadata, by one watch', async (t) => {
+test('with one watch, the cache stores selected Secrets in full and only the metadata of the others', async (t) => {
   const f = await fixture();
   const byType = ({ type }: Secret) => [type ?? ''];
   const tokens = f.cache.whole<Secret>(SECRETS, { only: { index: byType, key: 'example.org/token' } });
@@ -142,7 +145,7 @@ test('Secrets that one reader selects are held whole, of the others only metadat
   );
 });
 
-test('who asks for the fields of what is held without them is told at once, and not given objects without a spec', async (t) => {
+test('requesting full objects of a resource that the cache already holds as metadata throws at once', async (t) => {
   const f = await fixture();
   f.cache.metadata(PODS).start();
   t.throws(() => f.cache.whole(PODS), { message: /only metadata is held; ask for all of it before the cache starts/ });

@@ -1,4 +1,6 @@
-/** The settings of the whole cluster: which place counts, what is refused, and what `kubectl explain` knows of them. */
+/**
+ * Tests the cluster-wide settings: which source takes precedence, what is rejected, and what `kubectl explain` shows.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { parseAllDocuments } from 'yaml';
@@ -24,7 +26,7 @@ const set = (spec: Partial<Record<Section, unknown>>) => ({ type: 'merge', body:
 const mapOf = (name: string, data: Record<string, string>): KubeObject =>
   ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, ...PLACE }, data }) as KubeObject;
 
-test('a section that is set in the object counts, and without it that of its ConfigMap', async (t) => {
+test('a section of the Settings object takes precedence, and its ConfigMap applies when it is unset', async (t) => {
   const f = await lab();
   const read = async (section: Section): Promise<unknown[]> => {
     const found = await f.run(readSettings(f.admin, section));
@@ -44,7 +46,7 @@ test('a section that is set in the object counts, and without it that of its Con
   t.deepEqual(await read('logs'), ['ConfigMap', "leaveOut: ['a']"]);
 });
 
-test('a cluster without the kind has the settings of its ConfigMaps', async (t) => {
+test('a cluster without the Settings kind reads its settings from ConfigMaps', async (t) => {
   const f = await serverFixture();
   await f.run(f.admin.create(CONFIG_MAPS, mapOf('backups', { 'backups.yaml': 'keep: 3' })));
   t.is((await f.run(readSettings(f.admin, 'backups')))?.text, 'keep: 3');
@@ -73,7 +75,7 @@ for (const [section, right, wrong, why] of [
   ['certificates', ACME, { directory: null, agreeToTerms: null }, /directory '' must be the https:\/\/ URL/],
   ['helmRepositories', { a: 'https://x.example' }, { a: 'oci://x.example' }, /'a' is 'oci:\/\/x\.example'; it must be/],
 ] as const)
-  test(`a mistake in spec.${section} is refused: ${JSON.stringify(wrong)}`, async (t) => {
+  test(`an invalid spec.${section} of the Settings object is rejected: ${JSON.stringify(wrong)}`, async (t) => {
     const f = await lab();
     await f.run(f.admin.patch(SETTINGS, 'cluster', set({ [section]: right })));
     const { code, message } = await refusal(f, f.admin.patch(SETTINGS, 'cluster', set({ [section]: wrong })));
@@ -82,7 +84,7 @@ for (const [section, right, wrong, why] of [
     t.regex(message, new RegExp(`^Settings.kontiki.io "cluster" is invalid: spec\\.${section}`));
   });
 
-test('the examples of the pages are right', async (t) => {
+test('the Settings examples in the docs are valid and cover every section', async (t) => {
   const f = await lab();
   const pages = new URL('../../docs/', import.meta.url);
   const shown: string[] = [];
@@ -98,7 +100,7 @@ test('the examples of the pages are right', async (t) => {
   t.deepEqual([...new Set(shown)].toSorted(), Object.keys(SECTIONS).toSorted());
 });
 
-test('there is one object of settings', async (t) => {
+test('creating a Settings object with a name other than `cluster` is rejected', async (t) => {
   const f = await lab();
   const other = { apiVersion: 'kontiki.io/v1', kind: 'Settings', metadata: { name: 'mine' }, spec: {} };
   t.regex(
@@ -107,7 +109,7 @@ test('there is one object of settings', async (t) => {
   );
 });
 
-test('who writes what does not count is told so, and who removes a section', async (t) => {
+test('the API warns about a ConfigMap that the Settings object overrides, and about removing a Settings section', async (t) => {
   const f = await lab();
   const maps = '/api/v1/namespaces/kube-system/configmaps';
   const patch = async (spec: object): Promise<string | undefined> => {
@@ -127,11 +129,11 @@ test('who writes what does not count is told so, and who removes a section', asy
   t.regex((await patch({ backups: null })) ?? '', /spec\.backups is no longer set: 'kubectl apply' removes/);
 });
 
-test('the manifest is what the tables give; if not, run test/scripts/settings-kind.ts', (t) => {
+test('the Settings CRD manifest matches its generator; if not, run test/scripts/settings-kind.ts', (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 
-/** The fields that the check of a section knows, as it names them when there is another one. */
+/** Returns the fields that a section's validation accepts, taken from its error message for an unknown field. */
 function knownTo(section: Section, value: object): string[] {
   const { name, key } = SECTIONS[section];
   const checks = SETTINGS_CHECKS[name];
@@ -174,7 +176,7 @@ for (const [path, ...values] of [
   ['logs.receive.otlp', { receive: { otlp: { x: 1 } } }],
   ['certificates', { x: 1 }],
 ] as const)
-  test(`kubectl explain knows the fields that count, each with a description: ${path}`, (t) => {
+  test(`the Settings schema for kubectl explain has exactly the accepted fields, each with a description: ${path}`, (t) => {
     const [section = ''] = path.split('.');
     const known = new Set(values.flatMap((value) => knownTo(section as Section, value)));
     const { properties = {} } = schemaAt(path) ?? {};

@@ -1,4 +1,4 @@
-/** How many writes the controllers have under way. */
+/** Tests how many writes the controllers keep in flight. */
 import test from 'ava';
 import { writeInLots } from '#actors/controllers/lots.ts';
 import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
@@ -11,7 +11,7 @@ import { apiFixture } from '#test/support/api-fixture.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { runFor } from '#test/support/virtual.ts';
 
-/** Each batch takes 100 ms. */
+/** Creates a client on which each batch takes 100 ms. */
 async function fixture() {
   const api = await apiFixture();
   const { clock, setBusy } = busyClock(api.clock);
@@ -26,7 +26,7 @@ async function fixture() {
   };
   const client = createWritePacer(clock)(slow);
   const write = writeInLots({ client, clock });
-  /** Returns the sizes of the batches. */
+  /** Creates `count` objects and returns the sizes of the batches. */
   async function create(count: number): Promise<number[]> {
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'c-' } };
     const one = () => write(1, { verb: 'create', resource: CONFIG_MAPS, namespace: 'default', object });
@@ -36,7 +36,7 @@ async function fixture() {
   return { ...api, clock, client, sizes, setBusy, create };
 }
 
-test('batches shrink while writes wait for the thread, and grow again afterwards', async (t) => {
+test('write batches shrink while the event loop is busy, and grow again afterwards', async (t) => {
   const { setBusy, create } = await fixture();
   setBusy(true);
   t.deepEqual(await create(192), [WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MIN, WRITES_UNDER_WAY_MIN]);
@@ -44,12 +44,12 @@ test('batches shrink while writes wait for the thread, and grow again afterwards
   t.true((await create(640)).includes(WRITES_UNDER_WAY_MAX));
 });
 
-test('a slow disk or link does not shrink them', async (t) => {
+test('a slow disk or link does not shrink the write batches', async (t) => {
   const { create } = await fixture();
   t.deepEqual(await create(256), [WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MAX]);
 });
 
-test('Events go in small batches on a busy thread, and all of them arrive', async (t) => {
+test('Events are written in small batches while the event loop is busy, and none is lost', async (t) => {
   const { admin, client, clock, log, run, world, sizes, setBusy, create } = await fixture();
   setBusy(true);
   await create(WRITES_UNDER_WAY_MAX);

@@ -1,4 +1,7 @@
-/** A client for work that looks again and again: what it asks of the others, and that it never reads what is older than before. */
+/**
+ * Tests the client for polling loops: when it needs the leader's confirmation, and that its reads never go back in
+ * time.
+ */
 import test from 'ava';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
@@ -10,7 +13,7 @@ const PLACE = { namespace: 'default' };
 
 async function fixture() {
   const f = await apiFixture();
-  /** The revision that each look asks for; undefined: the leader confirms it. */
+  /** The resourceVersion of each read. Undefined means that the leader confirms the read. */
   const asked: (string | undefined)[] = [];
   const client: Client = {
     ...f.admin,
@@ -23,7 +26,7 @@ async function fixture() {
   return { ...f, asked, look: () => f.run(reader.get(CONFIG_MAPS, 'settings', PLACE)) };
 }
 
-test('only the first look is confirmed, also at what is not there, and a change is seen', async (t) => {
+test('a polling client confirms only its first read with the leader, even of a missing object, and still sees changes', async (t) => {
   const f = await fixture();
   await t.throwsAsync(f.look(), { message: /not found/ });
   const confirmed = f.replica.counts.confirmed;

@@ -1,4 +1,4 @@
-/** The client of an agent: what it asks for, and what it makes of the answers. */
+/** Tests an agent's API client: the requests it sends and how it interprets the responses. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
@@ -16,7 +16,7 @@ const object = (name: string, resourceVersion = '7'): KubeObject => ({
   metadata: { name, namespace: 'default', resourceVersion, managedFields: [{ manager: 'x' }] },
 });
 
-/** An answer whose body comes in parts of some bytes. */
+/** Builds a response whose body arrives in chunks of `partBytes`. */
 function answer(status: number, text: string, partBytes = 50): HttpAnswer {
   const bytes = new TextEncoder().encode(text);
   let at = 0;
@@ -32,7 +32,7 @@ function answer(status: number, text: string, partBytes = 50): HttpAnswer {
   };
 }
 
-test('verbs are requests of the API, and refusals come back as they were', async (t) => {
+test('the remote client maps verbs to API requests, and returns API errors unchanged', async (t) => {
   const asked: AskedRequest[] = [];
   const client = createRemoteClient({
     identity,
@@ -60,7 +60,7 @@ test('verbs are requests of the API, and refusals come back as they were', async
   t.is(asked[2]?.headers['content-length'], '2', 'else the server reserves the largest size for it');
 });
 
-test('a watch is read line by line, however the bytes come, and ends with the error of the server', async (t) => {
+test("the remote client parses a watch however its bytes are split, and ends it with the server's error", async (t) => {
   const lines = [
     { type: 'ADDED', object: object('ä') },
     { type: 'BOOKMARK', object: { metadata: { resourceVersion: '9' } } },
@@ -77,7 +77,7 @@ test('a watch is read line by line, however the bytes come, and ends with the er
   }
 });
 
-test('while no server answers, a list is what it was when the last process ended', async (t) => {
+test('while no server responds, the remote client lists the objects that its previous process saved on disk', async (t) => {
   const files = new Map<string, string>();
   const store: ListStore = {
     load: (name) => Promise.resolve(JSON.parse(files.get(name) ?? 'null') ?? undefined),
@@ -107,7 +107,7 @@ test('while no server answers, a list is what it was when the last process ended
   await t.throwsAsync(client.list(PODS), { code: 'AGENT_NO_SERVER' }, 'the client below proves nothing from memory');
 });
 
-test('what a watch changes in a list from disk is there after the next start, too', async (t) => {
+test('the remote client saves watch changes to its list on disk, so they survive the next restart', async (t) => {
   const files = new Map([['pods', { metadata: { resourceVersion: '7' }, items: [object('stays'), object('goes')] }]]);
   const store: ListStore = {
     load: (name) => Promise.resolve(files.get(name)),
@@ -134,7 +134,7 @@ test('what a watch changes in a list from disk is there after the next start, to
   );
 });
 
-test('the head of an answer is found when all of it has come', (t) => {
+test('decodeHead returns a response head only once all of its bytes have arrived', (t) => {
   const bytes = new Uint8Array([...encodeHead({ status: 200, headers: { a: 'b' } }), 1, 2]);
   t.is(decodeHead(bytes.subarray(0, 3)), undefined);
   t.is(decodeHead(bytes.subarray(0, 20)), undefined);
