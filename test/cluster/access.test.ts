@@ -1,4 +1,4 @@
-/** Kubeconfigs whose trust root is gone: sessions that began with them end. */
+/** Checks that sessions end when the trust root of their kubeconfig is removed. */
 import test from 'ava';
 import { createAccess } from '#src/cluster/access.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -6,7 +6,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 
 const DAY_MS = 86_400_000;
 
-test('the end of a root ends the sessions of its certificates, and is forgotten when none can be left', async (t) => {
+test('removing a trust root ends the sessions of its certificates, which are forgotten once no session can remain', async (t) => {
   const { proposer, reader } = memoryReplica();
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   const hand = byHand();

@@ -1,4 +1,4 @@
-/** The choice of a new cluster's ranges beside the routes of its machine, and the flags that override it. */
+/** Tests how a new cluster's address ranges avoid the machine's routes, and the flags that override them. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,16 +15,16 @@ for (const [title, routes, pods, hidden] of [
   ['a route to 10.0.0.0/8', ['10.0.0.0/8', '172.24.7.0/24'], '172.26.0.0/16', []],
   ['routes to all private addresses', ['10.0.0.0/8', '172.16.0.0/12', '10.64.0.0/12'], '10.80.0.0/16', ['10.0.0.0/8']],
 ] as const)
-  test(`beside ${title}, Pods get ${pods}`, (t) => {
+  test(`with ${title}, chooseRanges gives Pods the range ${pods}`, (t) => {
     const ranges = chooseRanges('routed', [...routes], 0);
     t.deepEqual([ranges.pods, routesHiddenBy(ranges, routes)], [pods, [...hidden]]);
   });
 
-test("loopback ranges are found beside OpenVPN's two halves", (t) => {
+test("chooseRanges finds loopback ranges despite OpenVPN's two /1 routes", (t) => {
   t.is(chooseRanges('loopback', HALVES, 0).services, '127.65.0.0/16');
 });
 
-test("no range is cut out of the machine's own subnets, and the error names the flags", (t) => {
+test("chooseRanges never overlaps the machine's own subnets, and its error names the range flags", (t) => {
   const subnets = ['10.1.2.3/8', '172.16.0.5/12'];
   t.throws(() => chooseRanges('routed', ['10.0.0.0/8', '172.16.0.0/12'], 0, subnets), { message: /--pod-range/ });
 });
@@ -42,11 +42,11 @@ for (const [values, message] of [
   [{ 'pod-range': '10.64.0.0/23' }, /each of the 3 nodes needs a \/24/],
   [{ 'pod-range': '10.64.0.0/16', 'service-range': '10.64.8.0/24' }, /overlap/],
 ] as const)
-  test(`up refuses ${JSON.stringify(values)}`, (t) => {
+  test(`\`kontiki up\` rejects the range flags ${JSON.stringify(values)}`, (t) => {
     t.throws(() => settingsOf(values), { message });
   });
 
-test('up takes the ranges that a cluster has, and refuses others', (t) => {
+test('`kontiki up` accepts range flags that match an existing cluster, and rejects different ones', (t) => {
   const data = mkdtempSync(join(tmpdir(), 'kt-ranges-'));
   t.teardown(() => rmSync(data, { recursive: true }));
   writeFileSync(
@@ -57,7 +57,7 @@ test('up takes the ranges that a cluster has, and refuses others', (t) => {
   t.throws(() => settingsOf({ 'service-range': '10.7.0.0/16' }, data), { message: /this cluster has 10.9.0.0\/16/ });
 });
 
-test('up takes loopback ranges exactly where Pods have no network of their own', (t) => {
+test('`kontiki up` requires loopback ranges when Pods have no network of their own, and rejects them otherwise', (t) => {
   requireUsable({ pods: '10.8.0.0/16' }, { isRouted: true });
   requireUsable({ pods: '127.8.0.0/16' }, { isRouted: false });
   t.throws(() => requireUsable({ pods: '127.8.0.0/16' }, { isRouted: true }), { message: /--pod-range .* outside/ });

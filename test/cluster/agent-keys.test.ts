@@ -7,7 +7,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 
 const YEAR_MS = 365 * 86_400_000;
 
-test('an agent gets another certificate late in the life of its own, and when the cluster trusts other roots', async (t) => {
+test("an agent's certificate is renewed late in its lifetime, and when the cluster's trust roots change", async (t) => {
   const crypto = createCrypto();
   const clusterKey = new Uint8Array(32).fill(7);
   const trust = await createTrust(crypto);

@@ -1,4 +1,7 @@
-/** Whole nodes in virtual time, whose work takes time: a busy leader stays, and one whose disk is really slow hands over. */
+/**
+ * Checks with simulated nodes whose work takes virtual time that a busy leader keeps its leadership, and that a leader
+ * with a really slow disk hands it over.
+ */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -28,7 +31,7 @@ const deployment = (name: string): object => ({
   },
 });
 
-test('a large rollout on slow processors costs no leader and no node', async (t) => {
+test('a large rollout on slow CPUs causes no leader change and no NotReady node', async (t) => {
   const { stage, name, terms } = await started(1);
   const count = 20;
   for (let at = 0; at < count; at += 1)
@@ -52,7 +55,7 @@ test('a large rollout on slow processors costs no leader and no node', async (t)
   t.deepEqual(stage.cluster.violations, []);
 });
 
-test('a hundred long lists at once do not hold up the leader', async (t) => {
+test("a hundred concurrent long LISTs do not stall the leader's event loop", async (t) => {
   const { stage, name, leader, terms } = await started(10);
   for (let at = 0; at < 10; at += 1)
     await stage.call(name, 'POST', '/apis/apps/v1/namespaces/default/deployments', deployment(`web-${at}`));
@@ -71,7 +74,7 @@ test('a hundred long lists at once do not hold up the leader', async (t) => {
   t.is(stage.cluster.leaders.size, terms);
 });
 
-/** Every turn of the node's event loop takes this long, and one follows the other. Returns a function that ends it. */
+/** Keeps the node busy with back-to-back event-loop turns of `turnMs` each. Returns a function that stops the load. */
 function keepBusy({ clock }: Incarnation, turnMs: number): () => void {
   const turn = (): void => {
     if (clock.loaded) clock.after(1, turn);
@@ -81,7 +84,7 @@ function keepBusy({ clock }: Incarnation, turnMs: number): () => void {
   return () => clock.load(undefined);
 }
 
-/** Writes until the time is over, so that the disks are measured. */
+/** Keeps writing for `forMs`, so that the disks' latency is measured. */
 async function write(stage: Stage, name: string, forMs: number): Promise<void> {
   const { world } = stage.cluster;
   for (const endMs = world.nowMs() + forMs; world.nowMs() < endMs; await stage.pass(300)) {
@@ -90,7 +93,7 @@ async function write(stage: Stage, name: string, forMs: number): Promise<void> {
   }
 }
 
-test('a busy leader stays, and reports that it is busy and not that its disk is slow', async (t) => {
+test('a busy leader keeps its leadership, and reports that it is busy instead of blaming its disk', async (t) => {
   const { stage, name, leader, terms } = await started(2);
   const parts = (): string[] => leader.log.problems.list().map(({ part }) => part);
   const rest = keepBusy(leader, 60);
@@ -110,7 +113,7 @@ for (const [what, workMs, syncMs] of [
   ['an idle', undefined, 50],
   ['a busy', 30, 300],
 ] as const)
-  test(`${what} leader whose disk is slow hands over`, async (t) => {
+  test(`${what} leader with a slow disk transfers its leadership`, async (t) => {
     const { stage, name, leader } = await started(3);
     if (workMs !== undefined) keepBusy(leader, workMs);
     leader.disk.faults.syncDelayMs = syncMs;
@@ -128,7 +131,7 @@ test('under load a write that takes four seconds does not count as a hanging dis
   t.is(stage.cluster.leaders.size, terms);
 });
 
-test('a busy leader whose disk hangs gives up', async (t) => {
+test('a busy leader whose disk hangs steps down', async (t) => {
   const { stage, name, leader } = await started(4);
   keepBusy(leader, 60);
   leader.disk.faults.syncDelayMs = Infinity;
@@ -136,7 +139,7 @@ test('a busy leader whose disk hangs gives up', async (t) => {
   t.regex(stage.status(name)?.replica.stalled ?? '', /^DISK_HANGS/);
 });
 
-/** All three servers work most of the time, as in a rollout. */
+/** Starts a cluster whose three servers are busy most of the time, as in a rollout. */
 async function loaded(seed: number): ReturnType<typeof started> {
   const cluster = await started(seed);
   for (const name of ['n1', 'n2', 'n3']) keepBusy(cluster.stage.cluster.node(name).process!, 5);
@@ -144,14 +147,14 @@ async function loaded(seed: number): ReturnType<typeof started> {
   return cluster;
 }
 
-test('under load a leader that stands still for most of a second stays', async (t) => {
+test('under load, a leader that stalls for most of a second keeps its leadership', async (t) => {
   const { stage, leader, terms } = await loaded(5);
   leader.clock.stallAfter(1, 900);
   await stage.pass(3000);
   t.is(stage.cluster.leaders.size, terms);
 });
 
-test('a leader that is busy alone, or was so of late, may stand still as well', async (t) => {
+test('a leader that alone was recently busy also keeps its leadership through a stall', async (t) => {
   const { stage, leader, terms } = await started(9);
   const rest = keepBusy(leader, 5);
   await stage.pass(6000);
@@ -162,7 +165,7 @@ test('a leader that is busy alone, or was so of late, may stand still as well', 
   t.is(stage.cluster.leaders.size, terms);
 });
 
-test('under load a leader that stands still for good is replaced', async (t) => {
+test('under load, a leader that freezes permanently is replaced', async (t) => {
   const { stage, leader, terms } = await loaded(6);
   leader.clock.freeze();
   await stage.pass(3000);

@@ -1,4 +1,4 @@
-/** Certificates, kubeconfigs and join tokens, while clocks jump forward and return. */
+/** Tests certificates, kubeconfigs and join tokens while clocks jump forward and back. */
 import test from 'ava';
 import { createRecords } from '#src/cluster/records.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -7,7 +7,7 @@ import { Stage } from './stage.ts';
 
 const DAY_MS = 86_400_000;
 
-test('a withdrawn kubeconfig stays withdrawn, and a join token good, though they seemed expired for a moment', async (t) => {
+test('a revoked kubeconfig stays revoked and a join token stays valid after a clock jump made both look expired', async (t) => {
   const { clock, move, jump } = byHand();
   const { access, tokens } = createRecords({ ...memoryReplica(), clock });
   const addOthers = async (name: string): Promise<void> => {
@@ -36,7 +36,7 @@ for (const [days, whose] of [
   [3000, 'all'],
   [20_000, 'leader'],
 ] as const)
-  test(`nodes link and serve after the clock of ${whose} was ${days} days ahead for a minute`, async (t) => {
+  test(`nodes still connect and serve after the clock of ${whose} was ${days} days ahead for a minute`, async (t) => {
     const stage = new Stage({ seed: 51, nodes: 3 });
     await stage.cluster.up();
     const names = stage.cluster.nodes.map(({ name }) => name);
@@ -56,7 +56,7 @@ for (const [days, whose] of [
     jump(-days * DAY_MS);
     await stage.pass(10_000);
     for (const name of names) t.deepEqual(await rootsOf(name), before, name);
-    // Links that were open before prove nothing about the certificates.
+    // Restarts all nodes, because links that were already open prove nothing about the certificates.
     for (const name of names) stage.cluster.crash(name, 'process');
     for (const name of names) stage.cluster.start(name);
     await stage.until('a leader with both followers', () => stage.leader?.replica.voters.length === 3);

@@ -1,4 +1,4 @@
-/** Clocks that are wrong: who is told, and when a node is not let in. */
+/** Tests how wrong clocks are reported, and when they keep a node from joining. */
 import test from 'ava';
 import { aheadOfMost, apartText, clockAlarm } from '#src/cluster/clocks.ts';
 import { Stage } from './stage.ts';
@@ -15,18 +15,18 @@ for (const [others, ahead] of [
   [[0, 0, 600], 0],
   [[-600, -600, -600], 600],
 ] as const)
-  test(`others are ahead by ${others.join(', ') || 'nothing known'}: this clock is ahead of most by ${ahead}`, (t) => {
+  test(`aheadOfMost returns ${ahead} when the other clocks are ahead by ${others.join(', ') || 'nothing known'}`, (t) => {
     t.is(aheadOfMost(others), ahead);
   });
 
-test('a difference in words', (t) => {
+test('apartText describes a clock difference in words, and less than 2 s raises no alarm', (t) => {
   t.is(apartText(10 * MINUTE_MS), '10 min ahead of');
   t.is(apartText(-45_000), '45 s behind');
   t.is(apartText(-5 * 24 * 60 * MINUTE_MS), '5 days behind');
   t.is(clockAlarm(1999), undefined);
 });
 
-test('the clock of a member goes wrong, and right again: each node says how it is, in status, metrics and its log', async (t) => {
+test("each node reports in its status, metrics and log when a member's clock becomes wrong and when it recovers", async (t) => {
   const stage = new Stage({ seed: 31, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -60,7 +60,7 @@ for (const [aheadMs, words] of [
   [10 * MINUTE_MS, '10 min ahead of'],
   [-10 * MINUTE_MS, '10 min behind'],
 ] as const)
-  test(`a node whose clock is ${words} the others' is not let in, and hears by how much`, async (t) => {
+  test(`a node whose clock is ${words} the others' is refused at join, with the difference in the error`, async (t) => {
     const stage = new Stage({ seed: 32, nodes: 2, late: 1 });
     const { cluster } = stage;
     await cluster.up();

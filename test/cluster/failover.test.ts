@@ -1,8 +1,8 @@
-/** Whole nodes in virtual time: how soon a leader follows one whose process was killed. */
+/** Tests with simulated nodes in virtual time how soon a new leader is elected after the leader's process is killed. */
 import test from 'ava';
 import { Stage } from './stage.ts';
 
-test('followers of a resting leader do not stand at the same moment when its link closes', async (t) => {
+test('the followers of an idle leader do not start elections at the same moment when its link closes', async (t) => {
   for (const seed of [1, 4, 5]) {
     const stage = new Stage({ seed, nodes: 3 });
     await stage.cluster.up();

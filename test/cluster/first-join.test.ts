@@ -1,9 +1,11 @@
-/** A join that fails leaves nothing: a node that was let in and never started does not count for ever. */
+/**
+ * Checks that a failed join leaves nothing behind: a node that was admitted but never started is eventually removed.
+ */
 import test from 'ava';
 import { UNSTARTED_MS, unstartedIn } from '#src/cluster/unstarted.ts';
 import { Stage } from './stage.ts';
 
-test('only standbys that were never heard and never registered are given up, and only by the leader', (t) => {
+test('unstartedIn selects only learners that never responded and never registered, and only on the leader', (t) => {
   const progress = Object.fromEntries(
     ['n2', 'n3', 'n4', 'n5'].map((id) => [id, { matchIndex: 0, caughtUp: false, lastContactMs: UNSTARTED_MS }]),
   );
@@ -15,14 +17,14 @@ test('only standbys that were never heard and never registered are given up, and
   t.deepEqual(of('follower'), []);
 });
 
-test('a node that is let in and fails to start is given up after some minutes; the same directory comes in later', async (t) => {
+test('an admitted node that fails to start is removed after some minutes, and can join later with the same directory', async (t) => {
   const stage = new Stage({ seed: 41, nodes: 2, late: 1 });
   const { cluster } = stage;
   await cluster.up();
   const node = cluster.node('n2');
   cluster.start('n2');
   await stage.until('let in', () => stage.leader?.replica.learners.includes('n2') === true);
-  // Before it has said anything to its peers.
+  // The node crashes before it has sent anything to its peers.
   t.is(node.process?.stage, 'starting');
   cluster.crash('n2', 'process');
   await stage.pass(UNSTARTED_MS - 10_000);

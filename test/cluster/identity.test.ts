@@ -1,10 +1,10 @@
-/** What a data directory says of itself, when it cannot be read any more. */
+/** Tests the errors for a data directory whose identity files are unreadable. */
 import test from 'ava';
 import { writeWhole } from '#src/base/ports/whole-file.ts';
 import { countBoot, readIdentity } from '#src/cluster/identity.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 
-test('nobody is told to remove a directory that may hold the last copy', async (t) => {
+test('the error for unreadable identity files never suggests removing the directory, which may hold the last copy', async (t) => {
   for (const [file, text] of [
     ['boots', '1x\n'],
     ['identity.json', '{"nodeName'],

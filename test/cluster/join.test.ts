@@ -1,4 +1,4 @@
-/** What a joiner hears when the address is wrong: our words, over real connections. */
+/** Tests the errors that a joining node gets for a wrong address, over real connections. */
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -42,7 +42,7 @@ async function portOf(t: ExecutionContext, server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-test('the port of the links between nodes', async (t) => {
+test('joining at the peer port fails with an error that suggests the API port', async (t) => {
   const listener = await createTransport().listen({
     host: '127.0.0.1',
     port: 0,
@@ -58,7 +58,7 @@ test('the port of the links between nodes', async (t) => {
   });
 });
 
-test('a port where nobody listens is tried again; what speaks no TLS, or is another program, is not', async (t) => {
+test('a join retries a closed port, but not a server without TLS or another program', async (t) => {
   const gone = createServer();
   const port = await portOf(t, gone);
   gone.close();
@@ -85,13 +85,13 @@ test('a port where nobody listens is tried again; what speaks no TLS, or is anot
   t.regex(strange.message, /no Kontiki API answers there, but something that answers with status 403/);
 });
 
-test('a clock is compared before TLS judges dates by it', async (t) => {
+test("a join reports clock skew before TLS can fail on the certificate's dates", async (t) => {
   const own = await identity();
   const api = await createHttp().serve({
     listen: [{ host: '127.0.0.1', port: 0 }],
     ...own,
     clientAuthorityPem: own.authorityPem,
-    // Also a release that does not set it: Node writes the date.
+    // Node adds the Date header itself, so this also works with a release that does not set it.
     handle(_request, response) {
       response.head(200, { 'content-type': 'application/x-pem-file' });
       response.end(new TextEncoder().encode(own.authorityPem));
@@ -104,7 +104,7 @@ test('a clock is compared before TLS judges dates by it', async (t) => {
   t.regex(late.message, /^the clock of the node that wants to join is 10 min behind that of https:/);
 });
 
-test('a key as text and back; a text that is none is as long, and opens nothing', (t) => {
+test('hex and unhex round-trip a key, and unhex turns invalid text into zeros of the same length', (t) => {
   const key = Uint8Array.of(0, 1, 127, 128, 255);
   t.is(hex(key), '00017f80ff');
   t.deepEqual([unhex(hex(key)), unhex('00017F80FF')], [key, key]);

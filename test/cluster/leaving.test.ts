@@ -1,8 +1,14 @@
-/** A voter that is removed votes until that is committed (Raft §6): it must be let in, and nobody may be told to switch it off. */
+/**
+ * A voter that is being removed keeps voting until the removal is committed (Raft §6). Until then its links must be
+ * accepted, and the operator must not be told to switch it off.
+ */
 import test from 'ava';
 import { Stage } from './stage.ts';
 
-/** Two voters; the leader has written that the other leaves, and the other has not agreed. */
+/**
+ * Starts two voters and stops at the point where the leader has logged the other's removal, which the other has not yet
+ * acknowledged.
+ */
 async function leaving(seed: number): Promise<{ stage: Stage; leader: string; other: string }> {
   const stage = new Stage({ seed, nodes: 2 });
   await stage.cluster.up();
@@ -10,7 +16,7 @@ async function leaving(seed: number): Promise<{ stage: Stage; leader: string; ot
   const [other = ''] = stage.followers;
   stage.ask(leader, 'remove', other, { force: true }).catch(() => undefined);
   const { process } = stage.cluster.node(leader);
-  // It is so for a moment only: looked at after every event.
+  // This state lasts only a moment, so it is checked after every event.
   const isLeaving = await stage.cluster.until(() => {
     const raft = process?.node.inspect()?.raft;
     return raft?.configuration.votersOutgoing.length === 2 && raft.log.persistedIndex >= raft.log.configurationIndex;
@@ -19,7 +25,7 @@ async function leaving(seed: number): Promise<{ stage: Stage; leader: string; ot
   return { stage, leader, other };
 }
 
-test('the leader dies while the other of two voters is being removed: both find each other again', async (t) => {
+test('if the leader crashes while the other of two voters is being removed, they reconnect and finish the removal', async (t) => {
   const { stage, leader } = await leaving(8);
   stage.cluster.crash(leader, 'process');
   await stage.pass(100);
@@ -28,7 +34,7 @@ test('the leader dies while the other of two voters is being removed: both find 
   t.deepEqual(stage.cluster.violations, []);
 });
 
-test('the link breaks while the other of two voters is being removed: it is not called removed, and comes in again', async (t) => {
+test('if the link breaks while the other of two voters is being removed, it is not reported as removed and can reconnect', async (t) => {
   const { stage, leader, other } = await leaving(9);
   stage.isolate(other);
   const again = await stage.ask(leader, 'remove', other);
@@ -42,7 +48,7 @@ test('the link breaks while the other of two voters is being removed: it is not 
   );
   stage.cluster.network.healAll();
   await stage.until('removed', () => stage.members === leader && stage.leader?.replica.leaving.length === 0);
-  // The links to it are about to close.
+  // Waits for the links to the removed node to close.
   await stage.pass(1000);
   t.regex((await stage.ask(leader, 'remove', other)).message, /was removed; its node can rejoin/);
   t.deepEqual(stage.cluster.violations, []);

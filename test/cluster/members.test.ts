@@ -1,4 +1,7 @@
-/** Who votes, in whole clusters in virtual time: what the cluster decides by itself, and what an operator tells it. */
+/**
+ * Tests voter membership with simulated clusters in virtual time: the cluster's automatic decisions, and the operator's
+ * commands.
+ */
 import test from 'ava';
 import { apiPort } from '#src/lab/sim/node.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -6,7 +9,7 @@ import { settle } from '#test/support/virtual.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { Stage } from './stage.ts';
 
-test('1 → 3 → 5: nodes that join get votes when an odd number is ready, each change with its reason', async (t) => {
+test('growing from 1 to 3 to 5 voters: joined nodes are promoted when they make an odd number, each change with a reason', async (t) => {
   const stage = new Stage({ seed: 1, nodes: 5, late: 4 });
   const { cluster } = stage;
   await cluster.up();
@@ -45,7 +48,7 @@ test('voters are spread over zones', async (t) => {
   t.deepEqual(stage.cluster.violations, []);
 });
 
-test('a lost voter is replaced by the standby after the stated time, and stands by when it is back', async (t) => {
+test('a lost voter is replaced by the standby after the configured time, and becomes a standby when it returns', async (t) => {
   const stage = new Stage({ seed: 3, nodes: 4 });
   const { cluster } = stage;
   await cluster.up();
@@ -65,7 +68,7 @@ test('a lost voter is replaced by the standby after the stated time, and stands 
   t.deepEqual(cluster.violations, []);
 });
 
-test('without a standby nothing is changed, and the leader says why; two of three lost change nothing either', async (t) => {
+test('a lost voter is not replaced without a standby or without a quorum, and the leader reports why', async (t) => {
   const stage = new Stage({ seed: 4, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -94,7 +97,7 @@ test('without a standby nothing is changed, and the leader says why; two of thre
   t.deepEqual(cluster.violations, []);
 });
 
-test('one that is cut off is replaced; it cannot lead or vote the others away, and stands by when it is healed', async (t) => {
+test('a partitioned leader is replaced, and rejoins as a standby without causing an election', async (t) => {
   const stage = new Stage({ seed: 5, nodes: 4 });
   const { cluster } = stage;
   await cluster.up();
@@ -110,7 +113,7 @@ test('one that is cut off is replaced; it cannot lead or vote the others away, a
   t.deepEqual(cluster.violations, []);
 });
 
-test('as members leave, five voters become three; removed while down, a node is refused when it returns', async (t) => {
+test('five voters shrink to three as members are removed, and a node removed while down is refused when it returns', async (t) => {
   const stage = new Stage({ seed: 6, nodes: 5 });
   const { cluster } = stage;
   await cluster.up();
@@ -121,7 +124,8 @@ test('as members leave, five voters become three; removed while down, a node is 
   await stage.until('three of four', () => stage.leader?.replica.voters.length === 3);
   await stage.untilTold(new RegExp(`3 voters are enough for 4 members; n\\d stands by$`));
   t.true(stage.reasons.includes(`remove ${down}, by the operator`));
-  // Typed as an old message had it, this threw out a healthy voter.
+  // Removing a running voter needs --force, because a command copied from an outdated message could remove a healthy
+  // one.
   const careless = await stage.ask(asked, 'remove', live);
   t.is(careless.status, 400);
   t.regex(careless.message, new RegExp(`^${live} runs and answers\\. .* add --force to this command$`));
@@ -135,12 +139,12 @@ test('as members leave, five voters become three; removed while down, a node is 
   t.false(stage.leader?.peers.some(({ name, connected }) => name === down && connected));
   const lines = cluster.nodes.flatMap(({ process }) => process?.log.lines ?? []);
   t.true(lines.some((line) => JSON.stringify(line).includes(`${down} was removed from this cluster`)));
-  // The process that was removed while it ran says so and does not serve.
+  // The node that was removed while running reports that and stops serving.
   t.not(stage.status(live)?.ready, true);
   t.deepEqual(cluster.violations, []);
 });
 
-test('the leader can be removed; the last voter cannot', async (t) => {
+test('the leader can be removed from the cluster, but the last voter cannot', async (t) => {
   const stage = new Stage({ seed: 7, nodes: 2 });
   const { cluster } = stage;
   await cluster.up();
@@ -159,7 +163,7 @@ test('the leader can be removed; the last voter cannot', async (t) => {
   t.deepEqual(cluster.violations, []);
 });
 
-test('what the operator demoted stays a standby until it is promoted by hand', async (t) => {
+test('a voter demoted by the operator stays a standby until the operator promotes it', async (t) => {
   const stage = new Stage({ seed: 8, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -174,9 +178,9 @@ test('what the operator demoted stays a standby until it is promoted by hand', a
   t.deepEqual(cluster.violations, []);
 });
 
-// Which of them leads, and who has lost whom when it moves, is another with each seed.
+// The seed changes which node leads, and which links break when a member moves.
 for (const seed of isLong ? [9, 11, 15] : [9]) {
-  test(`a member that moved says so itself, and the log carries its new address (seed ${seed})`, async (t) => {
+  test(`a member with a new address announces it, and the Raft log records it (seed ${seed})`, async (t) => {
     const stage = new Stage({ seed, nodes: 3 });
     const { cluster } = stage;
     await cluster.up();
@@ -191,7 +195,7 @@ for (const seed of isLong ? [9, 11, 15] : [9]) {
   });
 }
 
-test('all members move at once: told where the others are, they find each other and the log follows', async (t) => {
+test('when all members change address at once, configured peer addresses let them reconnect and update the Raft log', async (t) => {
   const stage = new Stage({ seed: 10, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -215,7 +219,7 @@ test('all members move at once: told where the others are, they find each other 
   t.deepEqual(cluster.violations, []);
 });
 
-test('a node whose API moved has a certificate for its new address', async (t) => {
+test('a node whose API address changed gets a serving certificate for the new address', async (t) => {
   const stage = new Stage({ seed: 12, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -234,7 +238,7 @@ test('a node whose API moved has a certificate for its new address', async (t) =
   t.deepEqual(cluster.violations, []);
 });
 
-test('an older copy of a disk, and a lost disk under the old name, are refused', async (t) => {
+test('a node is refused if it starts from an older copy of its disk, or from an empty disk under its old name', async (t) => {
   const stage = new Stage({ seed: 11, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -242,7 +246,7 @@ test('an older copy of a disk, and a lost disk under the old name, are refused',
   const [victim = ''] = stage.followers;
   const node = cluster.node(victim);
   cluster.crash(victim, 'process');
-  // What a power cut leaves is a copy of what was synced.
+  // The state after a power cut serves as a copy of the synced data.
   const copy = node.medium && { names: node.medium.names.afterPowerCut(createPrng(1)) };
   cluster.start(victim);
   await stage.until('back', () => stage.status(victim)?.ready === true);
@@ -263,7 +267,7 @@ test('an older copy of a disk, and a lost disk under the old name, are refused',
   t.deepEqual(cluster.violations, []);
 });
 
-test('what the first node leaves for people is written once, not each time that it leads', async (t) => {
+test('the first node writes its kubeconfig file once, not each time it becomes leader', async (t) => {
   const stage = new Stage({ seed: 31, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();

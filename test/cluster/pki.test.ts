@@ -16,7 +16,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 
-test('certificates of nodes live a month, and that of the administrator as long as its root', async (t) => {
+test("node certificates are valid for a month, and the administrator's as long as its root", async (t) => {
   const crypto = createCrypto();
   const trust = await createTrust(crypto);
   const factsOf = ({ certificatePem }: { certificatePem: string }) => crypto.describeCertificate(certificatePem);
@@ -40,10 +40,10 @@ test('certificates of nodes live a month, and that of the administrator as long 
   t.true(tool.notAfterMs < Date.now() + 2 * YEAR_MS, 'a tool asks again');
 });
 
-test("the administrator's key has the form that every client reads", async (t) => {
+test("the administrator's private key is RSA in PKCS #1 form, which every client can read", async (t) => {
   const crypto = createCrypto();
   const { certificatePem, privateKeyPem } = await issueAdmin(crypto, await createTrust(crypto));
-  // fabric8 reads EC keys only with BouncyCastle beside it, and none in PKCS #8.
+  // fabric8 reads EC keys only if BouncyCastle is installed, and none in PKCS #8.
   t.regex(privateKeyPem, /^-----BEGIN RSA PRIVATE KEY-----\n/);
   t.true(new X509Certificate(certificatePem).checkPrivateKey(createPrivateKey(privateKeyPem)));
 });

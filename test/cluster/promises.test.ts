@@ -1,6 +1,7 @@
 /**
- * "Survives the loss of N" is proved: in random states of real replicas, N voters are taken away, and a write must still be acknowledged.
- * "Writes wait" is proved by a write that gets no answer. Prints the seed of a sentence that was not true.
+ * Verifies the cluster's survival statements in random states of real replicas. For "survives the loss of N", N voters
+ * are crashed and a write must still be acknowledged. For "writes wait", a write must get no response. The test prints
+ * the seed of any false statement.
  */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -21,9 +22,9 @@ import { isLong, seedsOf } from '../lab/sim/seeds.ts';
 
 const STATES = isLong ? seedsOf(75) : 20;
 const FIRST_SEED = 1;
-/** An election, also on slow disks, and a write. */
+/** The time allowed for an election, even on slow disks, plus one write. */
 const ANSWER_MS = 12_000;
-/** Nobody can tell after a shorter time that a write waits. */
+/** How long a write must go unanswered before it counts as waiting. */
 const SILENCE_MS = 4000;
 
 const knobsFor = (voters: number): Knobs => ({
@@ -73,7 +74,7 @@ class State {
     return true;
   }
 
-  /** Whether a write is acknowledged in time, whichever node is asked. */
+  /** Returns whether a write sent to any node is acknowledged in time. */
   writes(withinMs: number): boolean {
     let isDone = false;
     const { world } = this.group;
@@ -84,7 +85,7 @@ class State {
       const operations = [putRecord('/kontiki/test', { at: this.#writes, pad: 'x'.repeat(500) })];
       replica?.writes.propose([{ conditions: [], operations }], { deadlineMs: 1000 }).then(
         () => (isDone = true),
-        () => undefined, // Another leader is asked.
+        () => undefined, // After a failure the write is retried on another leader.
       );
       this.pass(250, () => isDone);
     }
@@ -96,7 +97,7 @@ class State {
     return nodes.get(b)?.process?.replica !== undefined && !network.isCut(a, b) && !network.isCut(b, a);
   }
 
-  /** What the node says to its own overview, as src/node/status.ts puts it together. */
+  /** Builds the status that the node reports to the overview, as src/node/status.ts does. */
   #statusOf({ id, process }: RunningNode): NodeStatus {
     const { full, spaceBytes } = process.disk.faults;
     const isDiskFull = fullDisk(full ? 0 : spaceBytes) !== undefined;
@@ -127,7 +128,7 @@ class State {
     return found;
   }
 
-  /** One thing that goes wrong, as it happens to machines. */
+  /** Injects one random machine failure. */
   harm(): void {
     const { group } = this;
     const one = this.#pick(this.ids);
@@ -172,7 +173,7 @@ class State {
     this.group.network.breakLink(a, b);
   }
 
-  /** Any of them, and often the leader. */
+  /** Crashes `count` random voters, often including the leader. */
   takeAway(count: number): void {
     const { voters } = this.group.leader()?.process.replica.members.status() ?? { voters: [] };
     const left = [...voters];
@@ -185,7 +186,7 @@ class State {
     }
   }
 
-  /** All machines are well again, and had time to catch up. */
+  /** Repairs all machines and gives them time to catch up. */
   mend(): void {
     const { group } = this;
     group.network.healAll();
@@ -201,13 +202,13 @@ class State {
 
   harms(): void {
     for (let count = this.#prng.below(4); count > 0; count -= 1) this.harm();
-    // Nobody can know of a disk that hangs before something was written to it, and not answered for a while.
+    // A hanging disk can be detected only after a write to it has gone unanswered for a while.
     const isHanging = [...this.group.running()].some(({ process }) => process.disk.faults.syncDelayMs > 0);
     for (let count = 0; isHanging && count < 8; count += 1) if (this.writes(400)) this.pass(300);
   }
 }
 
-/** What is wrong with the sentence of this state; undefined: it was true. */
+/** Checks the survival statement for this seed's state. Returns what is wrong with it, or undefined if it was true. */
 function untrue(seed: number, host: SimHost, seen: Map<string, number>): string | undefined {
   const state = new State(seed, host);
   const { group, told } = state;
@@ -236,13 +237,13 @@ function untrue(seed: number, host: SimHost, seen: Map<string, number>): string 
   return after?.survival === survivalOf(count) ? undefined : fail('a trouble is told that is over');
 }
 
-test('what the cluster is said to survive it survives, in random states', async (t) => {
+test('the cluster survives as many losses as its status claims, in random states', async (t) => {
   const host = createSimHost();
   const seen = new Map<string, number>();
   const wrong: string[] = [];
   let seed = FIRST_SEED;
   try {
-    // Promises settle only outside of this function, which is a promise itself.
+    // The checks run in `host.loop`, because promises cannot settle while this async function itself is running.
     await host.loop(() => {
       const why = untrue(seed, host, seen);
       if (why !== undefined) wrong.push(why);

@@ -1,4 +1,7 @@
-/** At a loopback address a member finds itself: who may have one, and what links that are missing cost. */
+/**
+ * Tests which members may use a loopback address, at which other machines cannot reach them, and how missing links
+ * reduce fault tolerance.
+ */
 import test from 'ava';
 import { cutOff, requireCompany, requireReachable } from '#src/cluster/reach.ts';
 import { survivalNow, troublesOf } from '#src/cluster/survival.ts';
@@ -6,7 +9,7 @@ import { survivalNow, troublesOf } from '#src/cluster/survival.ts';
 const real = { a: '192.0.2.1:7443', b: '192.0.2.2:7443', c: '192.0.2.3:7443' };
 const local = { n1: '127.0.0.1:7444', n2: '127.0.0.1:7445' };
 
-test('a member does not move to a loopback address beside members of other machines', (t) => {
+test('a member cannot move to a loopback address while members on other machines exist', (t) => {
   const move = { name: 'b', address: '127.0.0.1:7443', addresses: real };
   const message = /'b' says that it is at 127\.0\.0\.1:7443.*a is at 192\.0\.2\.1:7443.*--host/;
   t.throws(() => requireReachable(move), { code: 'CLUSTER_LOOPBACK', message });
@@ -14,7 +17,7 @@ test('a member does not move to a loopback address beside members of other machi
   t.throws(() => requireCompany({ ...move, name: 'd' }), { code: 'CLUSTER_LOOPBACK' });
 });
 
-test('members of one machine may all have one, one that moves away too, and who has it already goes on', (t) => {
+test('loopback addresses are allowed when all members share a machine or the member already has one, and moving off one is allowed', (t) => {
   t.notThrows(() => requireCompany({ name: 'n3', address: '127.0.0.1:7446', addresses: local }));
   t.notThrows(() => requireReachable({ name: 'n1', address: '192.0.2.1:7444', addresses: local }));
   const before = { ...real, b: '127.0.0.1:7443' };
@@ -22,7 +25,7 @@ test('members of one machine may all have one, one that moves away too, and who 
   t.notThrows(() => requireReachable({ name: 'a', address: '127.0.0.1:7443', addresses: { a: real.a } }));
 });
 
-test('who joins from another machine waits until the members there can be dialled', (t) => {
+test('a join from another machine fails with a retryable error while the existing members have loopback addresses', (t) => {
   const joiner = { name: 'b', address: real.b, addresses: { a: '127.0.0.1:7443' } };
   t.like(
     t.throws(() => requireCompany(joiner)),
@@ -33,7 +36,7 @@ test('who joins from another machine waits until the members there can be dialle
 const linksOf = (all: Record<string, string[]>): Map<string, Set<string>> =>
   new Map(Object.entries(all).map(([id, others]) => [id, new Set(others)]));
 
-test('the fewest voters are left out, never the leader, and who did not say is taken to be linked', (t) => {
+test('cutOff excludes the fewest voters, never the leader, and assumes that a voter without a link report is connected', (t) => {
   const five = ['a', 'b', 'c', 'd', 'e'];
   const all = linksOf(Object.fromEntries(five.map((id) => [id, five.filter((other) => other !== id)])));
   t.deepEqual(cutOff(five, 'a', all), []);
@@ -44,7 +47,7 @@ test('the fewest voters are left out, never the leader, and who did not say is t
   t.deepEqual(cutOff(five, 'a', lonely), []);
 });
 
-test('two of three voters that reach only the leader are no safety', (t) => {
+test('three voters are not reported as surviving a loss if two of them reach only the leader', (t) => {
   const well = { matchIndex: 100, caughtUp: true, lastContactMs: 90 };
   const leader = {
     self: 'c',

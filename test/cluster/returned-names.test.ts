@@ -1,4 +1,7 @@
-/** A machine loses its disk, its member is removed, and it comes back under its name: as another member (A3.12). */
+/**
+ * Tests a machine that loses its disk, is removed from the cluster, and rejoins under the same node name as a new Raft
+ * member (A3.12).
+ */
 import test, { type ExecutionContext } from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DiskMedium } from '#src/lab/sim/disk.ts';
@@ -10,7 +13,7 @@ import { Stage } from './stage.ts';
 const copyOf = (stage: Stage, name: string): DiskMedium | undefined =>
   stage.cluster.node(name).process?.disk.afterPowerCut(createPrng(1));
 
-/** Its power goes, and when it is back its disk is new. */
+/** Cuts a node's power and replaces its disk with an empty one. */
 async function loseDisk(stage: Stage, name: string): Promise<void> {
   stage.cluster.crash(name, 'power');
   stage.cluster.node(name).medium = undefined;
@@ -32,7 +35,7 @@ async function comesBack(t: ExecutionContext, stage: Stage, name: string, member
 }
 
 for (const seed of isLong ? [21, 22, 23] : [21]) {
-  test(`a name comes back with an empty disk after its removal, again and again, while clients write (seed ${seed})`, async (t) => {
+  test(`a removed node rejoins repeatedly under its name with an empty disk while clients write (seed ${seed})`, async (t) => {
     const stage = new Stage({ seed, nodes: 3 });
     const { cluster } = stage;
     await cluster.up();
@@ -49,14 +52,14 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
     const ranges = cluster.node('n1').process?.node.inspect()?.reads.local();
     t.is(ranges?.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...WHOLE_RANGE }).items.length, 3);
     t.deepEqual(stage.leader?.replica.removed, [victim, `${victim}.2`]);
-    // The newest member answers to the node's name in every command.
+    // Commands that use the node's name refer to its newest member.
     t.is((await stage.ask('n1', 'demote', victim)).status, 200);
     t.deepEqual(stage.leader?.held, [`${victim}.3`]);
     t.is((await stage.ask('n1', 'promote', `${victim}.3`)).status, 200);
     t.deepEqual(cluster.violations, []);
   });
 
-  test(`the old disk of a name that has come back is refused for ever, also beside it (seed ${seed})`, async (t) => {
+  test(`the old disk of a node that has rejoined is always refused, also when started next to the new one (seed ${seed})`, async (t) => {
     const stage = new Stage({ seed, nodes: 3 });
     const { cluster } = stage;
     await cluster.up();
@@ -77,7 +80,7 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
     cluster.crash(beside.name, 'power');
     beside.abandoned = true;
 
-    // In its place.
+    // Now starts the node itself from the old disk.
     cluster.crash(victim, 'process');
     const now = cluster.node(victim).medium;
     cluster.node(victim).medium = old;
@@ -94,7 +97,7 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
   });
 }
 
-test('a name that answers elsewhere is refused, and nobody is told to remove the healthy member', async (t) => {
+test("a node that joins under a running member's name is refused, and the error does not suggest removing that member", async (t) => {
   const stage = new Stage({ seed: 26, nodes: 4, late: 1 });
   const { cluster } = stage;
   await cluster.up();
@@ -109,7 +112,7 @@ test('a name that answers elsewhere is refused, and nobody is told to remove the
   t.deepEqual(cluster.violations, []);
 });
 
-test('a lost disk without a removal is refused, and says what to do', async (t) => {
+test('a node that lost its disk is refused until its member is removed, and the error names the command', async (t) => {
   const stage = new Stage({ seed: 24, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -122,7 +125,7 @@ test('a lost disk without a removal is refused, and says what to do', async (t) 
   t.deepEqual(cluster.violations, []);
 });
 
-test('a node that was admitted and lost its disk before it was a member comes in after its name was removed', async (t) => {
+test('a node that lost its disk after admission but before becoming a member can join once its name is removed', async (t) => {
   const stage = new Stage({ seed: 25, nodes: 4, late: 1 });
   const { cluster } = stage;
   await cluster.up();

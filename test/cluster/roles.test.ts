@@ -1,10 +1,13 @@
-/** A machine that is a server, then an agent, then a server again is another member each time, with the same range of Pod addresses. */
+/**
+ * Checks that a machine that changes from server to agent and back is a new member each time, but keeps its Pod address
+ * range.
+ */
 import test from 'ava';
 import { createRecords } from '#src/cluster/records.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-test('the member of a node has a new name after each change of its role', async (t) => {
+test('a node gets a new member name after each change of its role, and keeps its Pod range', async (t) => {
   const records = createRecords({ ...memoryReplica(), clock: byHand().clock });
   const members = { voters: ['a', 'c'], learners: [] as string[], removed: [] as string[] };
   const join = async (incarnation: string, role?: 'agent'): Promise<[string, number]> => {

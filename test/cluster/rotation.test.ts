@@ -1,4 +1,7 @@
-/** How trust roots age, and what their replacement waits for; whole clusters do it in test/node/certificates.test.ts. */
+/**
+ * Tests how trust roots age and what their rotation waits for. test/node/certificates.test.ts tests rotation in whole
+ * clusters.
+ */
 import test from 'ava';
 import { createAccess } from '#src/cluster/access.ts';
 import { hex } from '#src/cluster/join.ts';
@@ -18,7 +21,7 @@ import { drained } from '#test/support/virtual.ts';
 const DAY_MS = 86_400_000;
 const YEAR_MS = 365 * DAY_MS;
 
-/** A cluster of one node that reports what it is told to. */
+/** Creates a one-node cluster whose node's reports the test controls. */
 async function lab() {
   const hand = byHand();
   const { clock } = hand;
@@ -54,7 +57,7 @@ async function lab() {
     rotator,
     rootOf,
     setPods: (next: string[]) => (pods = next),
-    /** The node trusts what there is, and has nothing of a former authority. */
+    /** Reports that the node trusts all current roots and has no certificate from a former authority. */
     async report() {
       const { roots } = await rotator.view();
       await records.report('a', {
@@ -71,7 +74,7 @@ async function lab() {
   };
 }
 
-test('a root with a third of its life left is replaced without being asked, and the cluster waits for its nodes', async (t) => {
+test('a trust root is rotated automatically when a third of its lifetime is left, and the rotation waits for the nodes', async (t) => {
   const c = await lab();
   await c.pass(6 * YEAR_MS);
   t.like(await c.rootOf('peer'), { subject: 'kontiki-peer-ca', state: 'stable' });
@@ -86,7 +89,7 @@ test('a root with a third of its life left is replaced without being asked, and 
   t.is((await c.rootOf('serviceAccount')).state, 'stable', 'this key has no end');
 });
 
-test('a former authority is trusted while kubeconfigs and Pods need it, and not for ever', async (t) => {
+test('a former authority stays trusted while kubeconfigs and Pods need it, but not forever', async (t) => {
   const c = await lab();
   const register = (fingerprint: string, name: string, node?: string) =>
     c.records.access.register(fingerprint, { name, ...(node && { node }), madeMs: 0 }, c.clock.wallMs());
@@ -112,7 +115,7 @@ test('a former authority is trusted while kubeconfigs and Pods need it, and not 
   const account = await c.rootOf('serviceAccount');
   t.is(account.others.length, 1, 'tokens of the former key are accepted until they expire');
 
-  // The node gets another one; copies of the first may be in use.
+  // The node gets a new kubeconfig, but copies of the old one may still be in use.
   const next = { authority: 'kontiki-client-ca-2', servers: ['kontiki-serving-ca-2'] };
   await c.records.access.register('cccccccc1', { name: 'kubernetes-admin', node: 'a', ...next }, c.clock.wallMs());
   await c.records.access.withdraw('berta', c.clock.wallMs());
@@ -133,7 +136,7 @@ test('a former authority is trusted while kubeconfigs and Pods need it, and not 
   t.deepEqual((await c.rootOf('serviceAccount')).others, []);
 });
 
-test('access is withdrawn by id or name; one of an earlier release is known from its first use on', async (t) => {
+test('access is revoked by id or name, and a kubeconfig from an earlier release is registered on first use', async (t) => {
   const replica = memoryReplica();
   const { proposer, reader } = replica;
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });

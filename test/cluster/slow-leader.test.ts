@@ -1,4 +1,4 @@
-/** Leadership leaves a slow disk and slow links for much faster ones, and stays where there are none. */
+/** Checks that leadership moves from a slow disk or slow links to a much faster member, and stays if there is none. */
 import test from 'ava';
 import { createLeaderWatch, slowDisksOf } from '#src/cluster/slow-leader.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
@@ -7,8 +7,10 @@ import { memoryLog } from '#test/support/memory-log.ts';
 
 type Paces = Record<string, number | undefined>;
 
-/** Where leadership is after a while: `a` leads at first, and each member's disk takes that many ms. `silent` ones answer nothing, `far`
- * is 200 ms away, and `full` have full disks. */
+/**
+ * Returns the leader after `seconds`. `a` leads at first, and `paces` gives each member's disk latency in ms. `silent`
+ * members do not respond, `far` is 200 ms away, and `full` members have full disks.
+ */
 async function leaderAfter(
   seconds: number,
   paces: Paces,
@@ -60,7 +62,7 @@ async function leaderAfter(
   watch.start();
   for (let second = 0; second < seconds; second += 1) {
     move(1000);
-    await new Promise(setImmediate); // What the watch awaits is answered at once.
+    await new Promise(setImmediate); // One turn is enough, because everything that the watcher awaits resolves at once.
   }
   watch.stop();
   return [leader, ...notes].join(': ');
@@ -79,13 +81,14 @@ const cases: [title: string, paces: Paces, silent: string[], leader: string][] =
   ['the others have a program that does not tell', { a: 200, b: undefined, c: undefined }, [], 'a'],
 ];
 for (const [title, paces, silent, leader] of cases)
-  test(`leadership with ${title}`, async (t) => t.is(await leaderAfter(60, paces, silent), leader));
+  test(`the slow-leader check picks the expected leader: ${title}`, async (t) =>
+    t.is(await leaderAfter(60, paces, silent), leader));
 
-test('leadership stays on a disk that is slow for a moment', async (t) => {
+test("leadership does not move when the leader's disk is slow only briefly", async (t) => {
   t.is(await leaderAfter(4, { a: 200, b: 1, c: 1 }), 'a');
 });
 
-test('leadership leaves a node that is far from the others, not one from which another is far', async (t) => {
+test('leadership moves away from a leader that is far from all others, but not when only a follower is far', async (t) => {
   const paces = { a: 2, b: 3, c: 4 };
   t.is(
     await leaderAfter(60, paces, [], { far: 'a' }),
@@ -94,13 +97,13 @@ test('leadership leaves a node that is far from the others, not one from which a
   t.is(await leaderAfter(60, paces, [], { far: 'b' }), 'a');
 });
 
-test('leadership leaves a full disk at once, for one with room, and stays where all are full', async (t) => {
+test('leadership moves at once from a full disk to one with free space, and stays if all are full', async (t) => {
   const paces = { a: 2, b: 3, c: 4 };
   t.is(await leaderAfter(3, paces, [], { full: ['a', 'b'] }), 'c: c leads instead of a, whose disk is full');
   t.is(await leaderAfter(60, paces, [], { full: ['a', 'b', 'c'] }), 'a');
 });
 
-test('people read of each slow disk', (t) => {
+test('slowDisksOf returns a message for each member with a slow disk', (t) => {
   const members = [{ self: 'a.2', usualSyncMs: 203.4 }, { self: 'b', usualSyncMs: 3 }, { self: 'c' }];
   t.deepEqual(slowDisksOf(members), [
     "a has a slow disk: a write usually takes 203 ms there; 'kontiki doctor' says what helps",

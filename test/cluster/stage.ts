@@ -1,4 +1,4 @@
-/** Whole nodes in virtual time, and an operator who asks one of them. */
+/** A test harness with whole nodes in virtual time, and an operator who sends requests to them. */
 import type { AdminClient } from '#src/lab/sim/api-client.ts';
 import { apiPort, describeNodes, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/lab/sim/cluster.ts';
@@ -9,9 +9,9 @@ import { settled } from '#src/cli/sim/event-loop.ts';
 import { settle } from '#test/support/virtual.ts';
 
 const REPLACE_AFTER_MS = 5000;
-/** More than the default of an operator's request. */
+/** A timeout longer than the default for an operator's request. */
 const REQUEST_TIMEOUT_MS = 25_000;
-/** To ask for the status of nodes after every event takes longer than what happens in them. */
+/** The polling interval. Reading the nodes' status after every event would take longer than the simulation itself. */
 const LOOK_MS = 5;
 
 const byName = (a: string, b: string): number => (a < b ? -1 : 1);
@@ -20,7 +20,7 @@ type Credentials = Pick<AdminClient, 'authorityPem' | 'certificatePem' | 'privat
 
 export class Stage {
   readonly cluster: SimCluster;
-  /** The kubeconfig of the operator, where it is another than the first of the cluster. */
+  /** The operator's credentials, if they differ from the cluster's first kubeconfig. */
   credentials: Credentials | undefined;
 
   constructor(
@@ -37,7 +37,7 @@ export class Stage {
     }
   }
 
-  /** Undefined while it is down or starts. */
+  /** Returns a node's status, or undefined while it is down or starting. */
   status(name: string): NodeStatus | undefined {
     const { process } = this.cluster.node(name);
     return process?.stage === 'running' ? process.node.status() : undefined;
@@ -48,7 +48,7 @@ export class Stage {
     return leading && this.status(leading.name);
   }
 
-  /** Asked after every event, and the whole status of a node costs more than most of them. */
+  /** The leader's replica status. It is read after every event, so it avoids the more expensive full node status. */
   get #leading(): { name: string; replica: ReplicaStatus } | undefined {
     return this.cluster.nodes
       .flatMap(({ name, process }) => {
@@ -59,7 +59,7 @@ export class Stage {
       .toSorted((a, b) => b.replica.term - a.replica.term)[0];
   }
 
-  /** `n1 n2 n3 + n4`, of the present leader: who votes and who stands by. */
+  /** The current leader's voters and learners, formatted as `n1 n2 n3 + n4`. */
   get members(): string {
     const { voters, learners } = this.#leading?.replica ?? { voters: [], learners: [] };
     return `${voters.toSorted(byName).join(' ')}${learners.length === 0 ? '' : ` + ${learners.toSorted(byName).join(' ')}`}`;
@@ -75,7 +75,7 @@ export class Stage {
     return (this.leader?.decisions ?? []).map(({ reason }) => reason);
   }
 
-  /** Fails with the story of every node. */
+  /** Waits until `holds` is true. On timeout it throws with a description of every node. */
   async until(what: string, holds: () => boolean, withinMs = 20_000): Promise<void> {
     const { world } = this.cluster;
     let lookMs = 0;
@@ -90,7 +90,9 @@ export class Stage {
       );
   }
 
-  /** A decision is recorded a moment after it was carried out. */
+  /**
+   * Waits until the leader has recorded a decision with this reason, which happens a moment after it is carried out.
+   */
   async untilTold(reasons: RegExp): Promise<void> {
     await this.until(`told ${reasons.source}`, () => reasons.test(this.reasons.join('\n')), 5000);
   }
@@ -103,7 +105,7 @@ export class Stage {
     for (const other of this.cluster.nodes) if (other.name !== name) this.cluster.network.partition(name, other.name);
   }
 
-  /** Start it again with other settings, as an operator who edits its file. */
+  /** Restarts a node with changed settings, as when an operator edits its settings file. */
   async restart(node: SimNode, change: (config: NodeConfig) => void): Promise<void> {
     this.cluster.crash(node.name, 'process');
     change(node.config);
@@ -111,7 +113,7 @@ export class Stage {
     this.cluster.start(node.name);
   }
 
-  /** As `kontiki member ACTION NAME` does, with --force when that is set. */
+  /** Sends the request of `kontiki member ACTION NAME`, with --force if that is set. */
   async ask(
     node: string,
     action: string,
@@ -122,7 +124,7 @@ export class Stage {
     return { status, message: (body as { message: string }).message };
   }
 
-  /** Any request of the administrator to the API of this node. */
+  /** Sends any request as the administrator to this node's API. */
   async call(
     node: string,
     method: string,
@@ -133,7 +135,7 @@ export class Stage {
     return { status, headers, body: JSON.parse(text) };
   }
 
-  /** What is no JSON. */
+  /** GETs a path whose response is plain text instead of JSON. */
   async text(node: string, path: string): Promise<string> {
     return (await this.#request(node, 'GET', path)).text;
   }

@@ -1,4 +1,7 @@
-/** What an operator is told to be safe, in all combinations against a count of majorities; and what nobody leads for. */
+/**
+ * Checks the fault tolerance that is reported to an operator against counted majorities in all combinations, and the
+ * explanation of why there is no leader.
+ */
 import test from 'ava';
 import { leaderlessOf, survivalNow, troublesOf, type Statement, type Trouble } from '#src/cluster/survival.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
@@ -10,7 +13,7 @@ const well = { matchIndex: 100, caughtUp: true, lastContactMs: 90 };
 const gone = { ...well, lastContactMs: LIVE_MS + 1 };
 const behind = { ...well, matchIndex: 1, caughtUp: false };
 
-/** n1 leads; who is not named is well. */
+/** Builds the status of the leader n1. Members that are not named are healthy. */
 function leaderOf(
   voters: string[],
   others: Progress = {},
@@ -35,7 +38,7 @@ function promised(sentence: string): number {
   return Number(/survives the loss of (\d+)/.exec(sentence)?.[1] ?? 0);
 }
 
-/** However many go, and whichever: a majority of each group is left. */
+/** Returns whether every group keeps a majority after any `losses` voters fail. */
 function survives(groups: string[][], fit: Set<string>, losses: number): boolean {
   return groups.every((group) => {
     const left = group.filter((id) => fit.has(id)).length - losses;
@@ -44,7 +47,7 @@ function survives(groups: string[][], fit: Set<string>, losses: number): boolean
 }
 
 for (let count = 1; count <= 7; count += 1) {
-  test(`${count} voters, any of them dead or behind: what is promised is what a majority allows, and no more`, (t) => {
+  test(`with ${count} voters, any of them dead or behind, the reported fault tolerance is exactly what a majority allows`, (t) => {
     const voters = namesOf(count);
     for (let dead = 0; dead < 2 ** (count - 1); dead += 1) {
       const lost = voters.filter((_, i) => i > 0 && (dead >> (i - 1)) % 2 === 1);
@@ -134,12 +137,12 @@ const sentences: [what: string, got: string, want: string][] = [
 ];
 for (const [what, got, want] of sentences) test(`survival: ${what}`, (t) => t.is(got, want));
 
-test('every trouble has its words', (t) => {
+test('survivalNow has a text for every reason why a voter can be unavailable', (t) => {
   const all: Trouble[] = ['silent', 'behind', 'refilled', 'stalled', 'cutOff', 'full'];
   for (const trouble of all) t.notRegex(survivalNow(leaderOf(three), new Map([['n2', trouble]])), /undefined/);
 });
 
-test('nobody leads: who is needed, who is missed, where to read on', (t) => {
+test('leaderlessOf explains which voters are needed, which are unreachable, and where the docs continue', (t) => {
   const status = { self: 'b', voters: ['c', 'a', 'b'], leaving: [] };
   t.is(
     leaderlessOf(status, new Set()),

@@ -1,4 +1,4 @@
-/** Who may join, until when and how often. */
+/** Tests join tokens: who may join, until when and how often. */
 import test from 'ava';
 import { isFault } from '#src/base/fault.ts';
 import { createTokens, parseTerms, TOKENS_MAX } from '#src/cluster/tokens.ts';
@@ -9,7 +9,7 @@ const HOUR_MS = 3_600_000;
 const a = { name: 'a', incarnation: '1' };
 const b = { name: 'b', incarnation: '2' };
 
-test('a token ends with its time, its one use, or its withdrawal', async (t) => {
+test('a join token stops working when it expires, after its single use, or when it is revoked', async (t) => {
   const replica = memoryReplica();
   const { proposer, reader } = replica;
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
@@ -47,7 +47,7 @@ test('a token ends with its time, its one use, or its withdrawal', async (t) => 
   await tokens.withdraw('bbbbbbbb');
   t.regex(await refusal(tokens.use('bbbbbbbb1', b, 4)), /not from this cluster, or was withdrawn/);
 
-  // The one that has expired makes room.
+  // The expired token is removed to make room for new ones.
   const hashes = Array.from({ length: TOKENS_MAX + 1 }, (_, i) => `c${String(i).padStart(8, '0')}`);
   let last = 'done';
   for (const hash of hashes) last = await refusal(tokens.allow(hash, {}, HOUR_MS));
@@ -55,7 +55,7 @@ test('a token ends with its time, its one use, or its withdrawal', async (t) => 
   t.false((await tokens.list()).some(({ id }) => id === 'aaaaaaaa'));
 });
 
-test('terms that make no sense are refused by name', (t) => {
+test('parseTerms rejects invalid token options and names the field', (t) => {
   t.throws(() => parseTerms({ once: 'yes' }, 0), { message: /once must be true or false/ });
   for (const lifeSeconds of [-1, Infinity, '5', 1e12])
     t.throws(() => parseTerms({ lifeSeconds }, 0), { message: /lifeSeconds must be a number from 0/ });

@@ -1,13 +1,15 @@
-/** Who votes, as a rule over values: every line is a situation and what the cluster decides. */
+/**
+ * Table-driven tests of the pure function that chooses the voters. Each row has a situation and the expected decision.
+ */
 import test from 'ava';
 import { absentOf, decideVoters, survivalOf, votersWanted, type VoterView } from '#src/cluster/voters.ts';
 
 interface Situation {
   voters: string;
   standbys?: string;
-  /** Silent for so many seconds. */
+  /** The unresponsive members, and for how many seconds each has been so. */
   silent?: Record<string, number>;
-  /** Has not caught up. */
+  /** The members that have not caught up. */
   behind?: string[];
   zones?: Record<string, string>;
   held?: string[];
@@ -118,7 +120,7 @@ for (const [name, situation, wanted] of situations) {
   });
 }
 
-test('carried out, a decision leaves nothing to decide', (t) => {
+test('decideVoters proposes no further change once its decision is applied', (t) => {
   for (const [name, situation] of situations) {
     const before = viewOf(situation);
     const decision = decideVoters(before);
@@ -129,13 +131,13 @@ test('carried out, a decision leaves nothing to decide', (t) => {
   }
 });
 
-test('how many vote, and what that survives', (t) => {
+test('votersWanted gives the number of voters for each cluster size, and survivalOf describes their fault tolerance', (t) => {
   t.deepEqual([1, 2, 3, 4, 5, 6, 7, 9].map(votersWanted), [1, 2, 3, 3, 5, 5, 5, 5]);
   t.regex(survivalOf(2), /the loss of either stops writes until it is back, and loses nothing; add a third node/);
   t.is(survivalOf(5), '5 voters: survives the loss of 2');
 });
 
-test('who is gone for long is told with what to do, and stays a member', (t) => {
+test('absentOf reports a member that has been unresponsive for hours, and suggests the command to remove it', (t) => {
   const gone = (hours: number): string[] =>
     absentOf({ progress: { n3: { matchIndex: 1, caughtUp: false, lastContactMs: hours * 3_600_000 } } });
   t.deepEqual(gone(0.9), []);
