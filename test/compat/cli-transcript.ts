@@ -1,5 +1,5 @@
 /**
- * Transcripts of a command line: what is typed, and what must be seen. The format, by example:
+ * Command line transcripts, which list the commands to run and their expected output. The format, by example:
  *
  *   # a comment
  *   $ kubectl create configmap one --from-literal=a=b
@@ -12,21 +12,21 @@
  *   @ 30 kubectl get deploy web --no-headers
  *   web   1/1   1   1   <age>
  *
- * `$` runs once, `@ SECONDS` again and again until it fits. Lines after it are standard output, those
- * with `!` standard error, `? N` the exit code (0 when not given). `$ >=1.31 kubectl …` and a line
- * `[>=1.31] text` are for those releases of kubectl only (`<1.31` too). `$ long kubectl …` is for long runs
- * only: kubectl answers it by itself, or another line or a test of the server asks the same. `$ newest kubectl …`
- * leaves out the older ones in a short run: each sends the same, or its answer was seen already. A command that
- * ends in `<<EOF` gets the lines up to `EOF` as its standard input. Placeholders: <age>, <ip>, <hash>, <uid>,
- * <number>, <time>, <any> (within a line); a line `...` stands for any number of lines.
- * Two or more blanks fit two or more blanks. A `#` line is a comment where no output can be: first, or after a blank line.
+ * `$` runs a command once, and `@ SECONDS` repeats it until the output matches. The following lines are standard
+ * output, lines with `!` are standard error, and `? N` is the exit code (default 0). `$ >=1.31 kubectl …` and a line
+ * `[>=1.31] text` apply only to those kubectl releases (`<1.31` works too). `$ long kubectl …` runs only in long runs,
+ * because kubectl handles it locally or another line or server test covers it. `$ newest kubectl …` skips older
+ * kubectls in a short run, because they send the same request or the response was already checked. A command that ends
+ * in `<<EOF` gets the lines up to `EOF` as its standard input. Placeholders are <age>, <ip>, <hash>, <uid>, <number>,
+ * <time> and <any> (within a line), and a line `...` matches any number of lines. Two or more spaces match two or more
+ * spaces. A `#` line is a comment where no output is expected: at the start, or after a blank line.
  */
 export interface Step {
   line: number;
-  /** Without `kubectl`. */
+  /** The command's arguments, without the leading `kubectl`. */
   args: string[];
   stdin: string | undefined;
-  /** Tried again for so long; 0: once. */
+  /** How long the command is retried. 0 means that it runs once. */
   withinMs: number;
   stdout: string[];
   stderr: string[];
@@ -55,7 +55,7 @@ interface Player {
   isLong: boolean;
 }
 
-/** The steps for a release of kubectl (its minor version). Throws on a line it cannot read, naming it. */
+/** Parses the steps that apply to one minor version of kubectl. Throws on an invalid line and names it. */
 export function parseTranscript(text: string, { minor, isNewest, isLong }: Player): Step[] {
   const steps: Step[] = [];
   const lines = text.split('\n');
@@ -105,7 +105,10 @@ function isApart(lines: string[], at: number): boolean {
   return before === undefined || before === '' || (before.startsWith('#') && isApart(lines, at - 1));
 }
 
-/** What is wrong with what was seen; undefined when it fits. Standard error is judged only when the step names any, or failed by surprise. */
+/**
+ * Describes how the output differs from the step's expectation, or returns undefined if it matches. Standard error is
+ * checked only if the step lists any, or if it failed unexpectedly.
+ */
 export function judge(step: Step, seen: Seen): string | undefined {
   const wrong =
     seen.code !== step.code
@@ -132,7 +135,7 @@ function prefixed(stderr: string): string {
     .join('');
 }
 
-/** Blank lines are kept out on both sides: a transcript uses them to set steps apart. */
+/** Splits text into lines and drops blank ones, because a transcript uses them to separate steps. */
 function linesOf(text: string): string[] {
   return text.split('\n').filter((line) => line.trim() !== '');
 }
@@ -162,7 +165,7 @@ function fits(guard: string, minor: number): boolean {
   return sign === '<' ? minor < limit : minor <= limit;
 }
 
-/** As a shell would take them apart: blanks, single and double quotes. */
+/** Splits a command into words as a shell would, honoring single and double quotes. */
 function words(command: string): string[] {
   return [...command.matchAll(/(?:'[^']*'|"[^"]*"|[^\s'"])+/g)].map(([word]) =>
     word.replaceAll(/'([^']*)'|"([^"]*)"/g, (_, a?: string, b?: string) => a ?? b ?? ''),

@@ -1,7 +1,8 @@
 /**
- * Stock clients against a cluster: kubectl by its transcripts, those of other languages by a list of checks that each runs inside the
- * lab. One node is enough for them, and costs a fifth of three; the loss of a leader is in dashboard/pages.test.ts.
- * `clients/prepare` brings those that come from other registries; docs/reference/clients.md names all.
+ * Runs stock clients against a cluster: kubectl through its transcripts, and the clients of other languages through a
+ * list of checks that each runs inside the lab. One node is enough, and costs a fifth as much as three. The loss of a
+ * leader is tested in dashboard/pages.test.ts. `clients/prepare` downloads the clients that come from other registries,
+ * and docs/reference/clients.md lists them all.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { execFileSync } from 'node:child_process';
@@ -16,7 +17,9 @@ import { transcripts } from './kubectl.ts';
 const PYTHON = '/usr/bin/python3';
 const SCRIPTS = fileURLToPath(new URL('clients/', import.meta.url));
 const PREPARED = fileURLToPath(new URL('../../.cache/clients/', import.meta.url));
-/** A fifth of what .ci/run gives it, since `eventually` is patient. */
+/**
+ * The wait for the clients' download. It is a fifth of what .ci/run allows, because `eventually` extends its timeout.
+ */
 const PREPARED_WITHIN_MS = 100_000;
 const canRun = isRoot && canMakeNetns();
 
@@ -26,11 +29,11 @@ function hasPythonClient(): boolean {
     execFileSync(PYTHON, ['-c', 'import kubernetes'], { stdio: 'ignore' });
     return true;
   } catch {
-    return false; // Not installed: the test says so.
+    return false; // The client is not installed, which the test reports.
   }
 }
 
-/** One for all, since each client works in a namespace of its own. */
+/** The cluster that all tests share, since each client works in its own namespace. */
 let lab: Lab | undefined;
 
 test.after.always('the cluster ends', async () => {
@@ -47,9 +50,9 @@ async function cluster(t: ExecutionContext): Promise<Lab> {
   return lab;
 }
 
-// The first one: it has looked at every object of the cluster before others come and go.
+// This test runs first, because it lists every object of the cluster and other tests create and delete objects.
 needs('root, network namespaces and kubectl', canRun && kubectlPath !== undefined, { serial: true })(
-  'each verb of each kubectl does what it does with Kubernetes',
+  'every verb of every supported kubectl behaves as it does with Kubernetes',
   async (t) => await transcripts(t, await cluster(t)),
 );
 
@@ -66,11 +69,12 @@ async function checks(t: ExecutionContext, command: (lab: Lab) => [string, ...st
   );
 }
 
-needs('root and network namespaces', canRun, { serial: true })('plain HTTP/1.1 and HTTP/2', (t) =>
-  checks(t, () => [process.execPath, `${SCRIPTS}plain.ts`]),
+needs('root and network namespaces', canRun, { serial: true })(
+  'the API works over plain HTTP/1.1 and HTTP/2 without a client library',
+  (t) => checks(t, () => [process.execPath, `${SCRIPTS}plain.ts`]),
 );
 
-// A whole test run has the same checks by the newest release of this client, below.
+// Only long runs use Debian's package. A normal run has the same checks with the newest release of this client, below.
 if (isLong)
   needs("root, network namespaces and Debian's python3-kubernetes", canRun && hasPythonClient(), { serial: true })(
     'python3-kubernetes',
@@ -94,11 +98,12 @@ const FROM_REGISTRIES = [
   ['python', [`${PREPARED}python/bin/python`, `${SCRIPTS}python_client.py`, `${SCRIPTS}kopf_operator.py`]],
   ['helm', [process.execPath, `${SCRIPTS}helm.ts`, `${PREPARED}helm/helm/helm`]],
   java('fabric8', 'Fabric8'),
-  // It reads no object without the fields that Kubernetes always writes: as-written.test.ts has them in each run.
+  // The official Java client rejects objects that lack the fields Kubernetes always writes. as-written.test.ts checks
+  // those fields in every run.
   ...(isLong ? [java('official', 'Official')] : []),
 ] satisfies [string, [string, ...string[]]][];
 
-/** CI brings them while other tests run. */
+/** Waits until a client is downloaded, which CI does while other tests run. */
 async function prepared(part: string): Promise<void> {
   const ready = `${PREPARED}${part}.ready`;
   const missing = `${PREPARED}${part}.missing`;
@@ -117,9 +122,9 @@ for (const [part, command] of FROM_REGISTRIES) {
   });
 }
 
-// In one process, since it takes longer to load this client than to use it.
+// Both scripts run in one process, because loading this client takes longer than using it.
 needs('root and network namespaces', canRun, { serial: true })(
-  '@kubernetes/client-node: its streams, and all else',
+  '@kubernetes/client-node passes its stream checks and its API checks',
   (t) =>
     checks(t, ({ data }) => [
       process.execPath,
@@ -129,8 +134,8 @@ needs('root and network namespaces', canRun, { serial: true })(
     ]),
 );
 
-// The last one: it has webhooks for all namespaces.
+// This test runs last, because its webhooks apply to all namespaces.
 needs('root, network namespaces and kubectl', canRun && kubectlPath !== undefined, { serial: true })(
-  'with a Pod behind a Service as the webhook, the converter and the other API server',
+  'a Pod behind a Service works as an admission webhook, a conversion webhook and an aggregated API server',
   async (t) => await podCases(t, await cluster(t)),
 );

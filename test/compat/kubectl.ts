@@ -1,6 +1,6 @@
 /**
- * The oldest kubectl and the newest against a cluster, command by command: columns, messages,
- * exit codes. The transcripts are written from Kubernetes' documented behaviour, not recorded from Kontiki.
+ * Runs the oldest and the newest kubectl against a cluster, and checks each command's columns, messages and exit code.
+ * The transcripts are written from Kubernetes' documented behaviour, not recorded from Kontiki.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,18 +13,19 @@ import { isLong } from '../lab/sim/seeds.ts';
 import { judge, parseTranscript, type Step } from './cli-transcript.ts';
 
 const DIRECTORY = fileURLToPath(new URL('transcripts/', import.meta.url));
-/** 1.27 and 1.28 live on OpenAPI v2. */
+/** The oldest kubectl minor version in the main transcripts. 1.27 and 1.28 still use OpenAPI v2. */
 const OLDEST = 27;
 /**
- * What the oldest one does in a way of its own: it validates, applies and prints by other documents of the server. In a whole run it
- * alone plays the second one: the newest has most of its verbs in others.
+ * The transcripts that the oldest kubectl runs, because it uses different server documents to validate, apply and
+ * print. In a normal run only the oldest runs the second one, since other transcripts cover most of its verbs for the
+ * newest.
  */
 const FOR_THE_OLDEST = ['apply.txt', 'newcomer.txt'];
 const BY_THE_OLDEST_ALONE = 'newcomer.txt';
-/** For releases before OLDEST; all the other transcripts are for newer ones. */
+/** The transcript for kubectl releases before OLDEST. All other transcripts are for newer releases. */
 const OLD = 'old.txt';
 
-/** Each verb of each kubectl, all at the same time: the commands mostly wait for the cluster. */
+/** Runs all transcripts with each kubectl concurrently, because the commands mostly wait for the cluster. */
 export async function transcripts(t: ExecutionContext, lab: Lab): Promise<void> {
   const begun = Date.now();
   const found = kubectls(OLDEST);
@@ -61,7 +62,7 @@ interface Play {
   namespace: string;
 }
 
-/** In a namespace of its own; the number of commands that ran. */
+/** Runs one transcript in its own namespace, and returns the number of commands that ran. */
 async function play(t: ExecutionContext, lab: Lab, { file, path, minor, isNewest, namespace }: Play): Promise<number> {
   const context = { lab, path, namespace };
   let ran = 0;
@@ -70,7 +71,7 @@ async function play(t: ExecutionContext, lab: Lab, { file, path, minor, isNewest
     const wrong = await outcome(context, step);
     if (wrong === undefined) continue;
     t.fail(`kubectl 1.${minor}, ${file} ${wrong}`);
-    break; // What comes after it rests on it.
+    break; // The later steps depend on this one.
   }
   return ran;
 }
@@ -81,7 +82,7 @@ interface Place {
   namespace: string;
 }
 
-/** The transcripts speak of a quiet machine. */
+/** The factor by which the transcripts' timeouts are extended, because they assume an idle machine. */
 const PATIENCE = 4;
 
 async function outcome({ lab, path, namespace }: Place, step: Step): Promise<string | undefined> {

@@ -1,4 +1,4 @@
-/** A list of checks run one after another inside a lab, told as `ok NAME` and `not ok NAME: why` lines. */
+/** Runs a list of checks in order inside a lab, and prints `ok NAME` or `not ok NAME: why` for each. */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 export type Check = [name: string, run: () => Promise<void>];

@@ -1,4 +1,7 @@
-/** The informer of @kubernetes/client-node keeps every change through the loss of the leader, which it kills: `DATA` is the cluster's directory. */
+/**
+ * Kills the leader and checks that the informer of @kubernetes/client-node misses no change. The argument `DATA` is the
+ * cluster's directory.
+ */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -13,14 +16,14 @@ const core = config.makeApiClient(CoreV1Api);
 const namespace = 'default';
 const LABELS = { informed: 'yes' };
 
-// The client leaves the stream of a watch without a handler: when its node dies, the process would.
+// The client has no error handler on a watch's stream, so the loss of its node would crash this process.
 process.on('uncaughtException', (error) => {
   if (error.message === 'terminated') return;
   console.error(error);
   process.exit(1);
 });
 
-/** A write whose answer was lost may have happened. */
+/** A write whose response was lost may still have been applied. */
 const isWritten = (name: string): Promise<true | undefined> =>
   core.createNamespacedConfigMap({ namespace, body: { metadata: { name, labels: LABELS } } }).then(
     () => true,

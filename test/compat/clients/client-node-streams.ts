@@ -1,4 +1,4 @@
-/** @kubernetes/client-node, unchanged, in a lab: Exec, Attach, Cp, PortForward and the proxy of a node. */
+/** Runs the unmodified @kubernetes/client-node in a lab: Exec, Attach, Cp, PortForward and the node proxy. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, createServer, type AddressInfo } from 'node:net';
@@ -41,7 +41,7 @@ function pod(name: string, container: Partial<NonNullable<V1Pod['spec']>['contai
   };
 }
 
-/** A local port whose connections go to a port of the Pod; what the error streams said. */
+/** Forwards a local port to a port of the Pod. `said` returns the output of the error streams. */
 async function forwarded(name: string, port: number): Promise<{ local: number; said: () => string; stop: () => void }> {
   const forward = new PortForward(config);
   const errors = sink();
@@ -139,10 +139,10 @@ await runChecks([
     async () => {
       const copy = new Cp(config);
       const content = Array.from({ length: 20_000 }, (_, i) => `line ${i}\n`).join('');
-      // It packs directories.
+      // The client's Cp archives a directory, so the file goes into one.
       mkdirSync(join(directory, 'source'));
       writeFileSync(join(directory, 'source', 'there.txt'), content);
-      // The process runtime's Pods share this host's files, so there is another directory.
+      // Pods of the process runtime share this host's file system, so the target is a separate directory.
       const target = join(directory, 'in-pod');
       const made = Promise.withResolvers<V1Status>();
       const mkdir = ['mkdir', '-p', target, join(directory, 'back')];
@@ -153,7 +153,7 @@ await runChecks([
         try {
           return readFileSync(join(target, 'there.txt'), 'utf8') === content ? true : undefined;
         } catch {
-          return undefined; // Not there yet.
+          return undefined; // The file has not arrived yet.
         }
       });
       await copy.cpFromPod(namespace, 'web', 'main', 'there.txt', join(directory, 'back'), target);
@@ -161,7 +161,7 @@ await runChecks([
         try {
           return readFileSync(join(directory, 'back', 'there.txt'), 'utf8') === content ? true : undefined;
         } catch {
-          return undefined; // Not there yet.
+          return undefined; // The file has not arrived yet.
         }
       });
     },

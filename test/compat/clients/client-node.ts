@@ -1,4 +1,4 @@
-/** @kubernetes/client-node, unchanged, in a lab: typed calls, patches, watches, exec, logs. */
+/** Runs the unmodified @kubernetes/client-node in a lab: typed calls, patches, watches, exec and logs. */
 import assert from 'node:assert/strict';
 import { PassThrough, Writable } from 'node:stream';
 import {
@@ -25,7 +25,7 @@ const core = config.makeApiClient(CoreV1Api);
 const apps = config.makeApiClient(AppsV1Api);
 const namespace = 'client-node';
 
-// The client leaves the stream of a followed log without a handler: when its node dies, the process would.
+// The client has no error handler on a followed log's stream, so the loss of its node would crash this process.
 process.on('uncaughtException', (error) => {
   if (error.message === 'terminated') return;
   console.error(error);
@@ -220,7 +220,7 @@ await runChecks([
       await apps.replaceNamespacedDeploymentScale({
         namespace,
         name: 'node',
-        // Without the version that was read: the Deployment's controller may have written its status since.
+        // Omits the resourceVersion, because the Deployment controller may have written the status since it was read.
         body: { ...scale, metadata: { name: 'node', namespace }, spec: { replicas: 2 } },
       });
       await until('two ready', 60, async () =>
@@ -272,7 +272,8 @@ await runChecks([
     async () => {
       const pod = await podOf('app=node');
       const out = sink();
-      // Not aborted: this client throws at the process then (see above). It ends with the process.
+      // The stream is not aborted, because this client would then throw an uncaught exception (see above). It ends with
+      // the process.
       await new Log(config).log(namespace, pod, 'main', out.stream, { follow: true, tailLines: 1 });
       await until('a line', 20, () => (out.text().includes('listens on') ? true : undefined));
     },

@@ -1,4 +1,6 @@
-/** Helm, unchanged, with a chart of the usual kinds: `helm.ts HELM` installs, upgrades, rolls back, uninstalls. */
+/**
+ * Runs unmodified Helm with a chart of common kinds. `helm.ts HELM` installs, upgrades, rolls back and uninstalls it.
+ */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';

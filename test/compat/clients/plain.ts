@@ -1,4 +1,7 @@
-/** No client at all: HTTP/1.1 and HTTP/2 with a certificate, a keep-alive connection, a watch in chunks. */
+/**
+ * Tests the API without a client library: HTTP/1.1 and HTTP/2 with a certificate, a keep-alive connection and a chunked
+ * watch.
+ */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { connect, type ClientHttp2Session, type IncomingHttpHeaders } from 'node:http2';

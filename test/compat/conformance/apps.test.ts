@@ -1,4 +1,7 @@
-/** What upstream's tests ask of Deployments, ReplicaSets, ReplicationControllers and budgets. */
+/**
+ * Repeats the checks of Kubernetes' conformance tests for Deployments, ReplicaSets, ReplicationControllers and
+ * PodDisruptionBudgets.
+ */
 import test, { type ExecutionContext } from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';

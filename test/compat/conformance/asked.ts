@@ -1,4 +1,4 @@
-/** The server, asked as upstream's tests ask it. */
+/** Helpers that send requests to the API server in the way Kubernetes' conformance tests do. */
 import type { ExecutionContext } from 'ava';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
@@ -14,7 +14,7 @@ export interface Asked extends ServerFixture {
     body?: unknown,
     headers?: Record<string, string>,
   ) => Promise<{ status: number; object: Json; text: string }>;
-  /** The same, and it has to be 200 or 201. */
+  /** Sends a request and asserts that its status is 200 or 201. */
   done: (method: string, url: string, body?: unknown, headers?: Record<string, string>) => Promise<Json>;
   merge: (url: string, body: unknown) => Promise<Json>;
   items: (url: string) => Promise<Json[]>;
@@ -46,7 +46,7 @@ export async function asked(t: ExecutionContext): Promise<Asked> {
   };
 }
 
-/** A watch hands on in turns of its own: let them happen. */
+/** Lets time pass, because a watch delivers its events in later event-loop turns. */
 export async function settled(f: Asked): Promise<void> {
   await f.run(new Promise<void>((resolve) => void f.clock.after(50, resolve)));
 }

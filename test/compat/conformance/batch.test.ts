@@ -1,4 +1,4 @@
-/** What upstream's tests ask of Jobs, CronJobs and StatefulSets. */
+/** Repeats the checks of Kubernetes' conformance tests for Jobs, CronJobs and StatefulSets. */
 import test, { type ExecutionContext } from 'ava';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { CronJob, Job, JobSpec } from '#src/api/objects/jobs.ts';
@@ -38,7 +38,7 @@ async function end(plane: Plane, pod: Pod | undefined, exitCode: number): Promis
   await plane.run(plane.admin.patch(PODS, pod?.metadata.name ?? '', { type: 'merge', body }, place));
 }
 
-/** Every Pod ends as its index says, until none is left that runs. */
+/** Ends each Pod with the exit code that `codeOf` gives for its index, until no Pod is running. */
 async function endAll(plane: Plane, codeOf: (index: number) => number | undefined): Promise<number> {
   let ended = 0;
   for (let round = 0; round < 12; round += 1) {
@@ -252,7 +252,7 @@ conformance(STATEFUL_ROWS.ordered, async (t, plane) => {
   for (const name of all) await breakOne(name, 'False');
   await update(plane, { replicas: 0 });
   t.is((await plane.pods()).length, 3);
-  // Each goes once those before it in line are gone.
+  // Each Pod is deleted only after those with higher ordinals are gone.
   for (const name of all.toReversed()) {
     await breakOne(name, 'True').catch(() => undefined);
     await plane.pass(2_000);

@@ -1,4 +1,7 @@
-/** The half of upstream's tests that waits for the control loops, in virtual time with Pods that become ready. */
+/**
+ * The parts of Kubernetes' conformance tests that wait for controllers. They run in virtual time with Pods that become
+ * ready.
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type { Deployment, ReplicationController, StatefulSet } from '#src/api/objects/workloads.ts';
@@ -106,7 +109,7 @@ withLoops(
     await made(plane, DEPLOYMENTS, { metadata: { name: 'd', namespace }, spec });
     const three = { expectedPods: 3, currentHealthy: 3, desiredHealthy: 1, disruptionsAllowed: 2 };
     t.deepEqual(await status(), { observedGeneration: 1, ...three, condition: 'True SufficientPods' });
-    // A share of those that there should be: the Deployment knows, also while its Pods are not all there.
+    // A percentage refers to the Deployment's desired replicas, even while not all of its Pods are ready.
     plane.kubelet.readyAfterMs = undefined;
     await plane.change(DISRUPTION_BUDGETS, 'b', { spec: { minAvailable: '50%' } });
     await plane.change(DEPLOYMENTS, 'd', { spec: { replicas: 10 } });

@@ -1,4 +1,4 @@
-/** What upstream's tests of custom resources demand. */
+/** Repeats the checks of Kubernetes' conformance tests for custom resources. */
 import test, { type ExecutionContext } from 'ava';
 import { asked, settled, type Asked, type Json } from './asked.ts';
 import { CUSTOM_ROWS } from './rows-more.ts';
@@ -63,7 +63,7 @@ const schemas = async (f: Asked, path: string): Promise<string[]> => {
     ? Object.keys((object as unknown as { components: { schemas: object } }).components.schemas)
     : [];
 };
-/** Kinds of example.com in OpenAPI v2. */
+/** Returns the example.com kinds that OpenAPI v2 publishes. */
 const swagger = async (f: Asked): Promise<string[]> => {
   const { definitions } = (await f.done('GET', '/openapi/v2')) as unknown as { definitions: object };
   return Object.keys(definitions)
@@ -94,7 +94,7 @@ conformance('create', async (t, f) => {
   t.is((await f.call('GET', FOOS)).status, 200);
   await f.done('DELETE', `${CRDS}/foos.example.com`);
   const { status, object } = await f.call('GET', `${CRDS}/foos.example.com`);
-  // Its finalizer goes when a controller has emptied it.
+  // The CRD may remain, because its finalizer is removed only when a controller has deleted its objects.
   t.true(status === 404 || object.metadata['deletionTimestamp'] !== undefined);
 });
 
@@ -151,7 +151,7 @@ conformance('defaulting', async (t, f) => {
   t.is((await f.done('GET', `${FOOS}/first`))['a'], 'A');
   t.is((await f.done('POST', FOOS, foo('second')))['a'], 'A');
   await redefine(withDefaults({}, { default: 'B' }));
-  // Written while it was the default, so it stays.
+  // This object was written while that value was the default, so it keeps the value.
   t.like(await f.done('GET', `${FOOS}/second`), { a: 'A', b: 'B' });
   t.is((await f.done('GET', `${FOOS}/first`))['b'], 'B');
 });
@@ -259,7 +259,7 @@ conformance('validWithSchema', async (t, f) => {
 conformance('extraWithSchema', async (t, f) => {
   await define(f, SCHEMA);
   const { status, text } = await applied(f, foo('a', { spec: { bars: [{ name: 'x' }], extra: 1 } }));
-  // A plain error of the server's schema, which Kubernetes gives no other status.
+  // As in Kubernetes, a schema error in server-side apply has the generic status 500.
   t.is(status, 500, text);
   t.regex(text, /\.spec\.extra: field not declared in schema/);
 });

@@ -1,4 +1,7 @@
-/** What upstream's tests ask of DaemonSets and their history, with the real scheduler and Pods that become ready. */
+/**
+ * Repeats the checks of Kubernetes' conformance tests for DaemonSets and their history, with the real scheduler and
+ * Pods that become ready.
+ */
 import test, { type ExecutionContext } from 'ava';
 import { kindOf } from '#src/api/kinds.ts';
 import type { ControllerRevision, DaemonSetStatus } from '#src/api/objects/workloads.ts';

@@ -1,4 +1,4 @@
-/** The half of upstream's tests of published custom resources that is done with kubectl. */
+/** The parts of Kubernetes' conformance tests for published CRD schemas that use kubectl. */
 import test, { type ExecutionContext } from 'ava';
 import { startKubectlServer, type KubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
@@ -25,7 +25,10 @@ const EMBEDDED = { type: 'object', properties: { spec: { ...ANYTHING, properties
 
 const foo = (rest: object) => ({ apiVersion: 'example.com/v1', kind: 'Foo', metadata: { name: 'a' }, ...rest });
 
-/** One for each kubectl: a new server describes all built-in kinds again before the first answer. */
+/**
+ * One shared server per kubectl, because a new server builds the OpenAPI of all built-in kinds before its first
+ * response.
+ */
 const servers = new Map<string, Promise<KubectlServer>>();
 test.after.always(async () => {
   for (const server of servers.values()) await (await server).stop();
@@ -49,7 +52,7 @@ async function withFoos(binary: string, schema: object, body: (run: Run) => Prom
 
 const ANY_SPEC = { a: null, b: 'x', unknown: [{ more: 1 }] };
 
-/** Unknown properties go in by every way. */
+/** Checks that unknown properties are accepted by every kubectl command that writes. */
 async function takesAnything(t: ExecutionContext, run: Run): Promise<void> {
   const body = { spec: ANY_SPEC };
   t.regex(await run('create -f -', foo(body)), /foo\.example\.com\/a created/);
@@ -66,7 +69,7 @@ const CASES: [keyof typeof CUSTOM_ROWS, object, (t: ExecutionContext, run: Run) 
   [
     'withoutSchema',
     ANYTHING,
-    // The definition is the one before; kubectl is asked in every way there.
+    // This is the same CRD as in the previous case, which already tries every kubectl command.
     async (t, run) => {
       t.regex(await run('create -f -', foo({ anything: [{ more: 1 }] })), /foo\.example\.com\/a created/);
       t.regex(await run('apply -f -', foo({ anything: null })), /foo\.example\.com\/a configured/);

@@ -1,4 +1,7 @@
-/** The control loops over a registry in memory, with Pods that become ready: what tests that wait for a controller stand on. */
+/**
+ * The fixture for conformance tests that wait for a controller: the controllers over an in-memory registry, with Pods
+ * that become ready.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { type ResourceRef, PODS } from '#src/api/resources.ts';
@@ -7,7 +10,7 @@ import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts'
 const namespace = 'default';
 
 export interface Plane extends ControlPlane {
-  /** Merged, then time passes. */
+  /** Applies a merge patch, and then lets time pass. */
   change<T extends KubeObject>(resource: ResourceRef, name: string, body: object, subresource?: string): Promise<T>;
   read<T extends KubeObject>(resource: ResourceRef, name: string): Promise<T>;
   pods(): Promise<Pod[]>;
@@ -34,7 +37,7 @@ export async function running(): Promise<Plane> {
   };
 }
 
-/** Created, and the leader's loops have seen it. */
+/** Creates an object and lets the leader's controllers process it. */
 export async function made(plane: Plane, resource: ResourceRef, object: object): Promise<void> {
   await plane.run(plane.admin.create(resource, object as KubeObject));
   await plane.pass(5_000);

@@ -1,4 +1,4 @@
-/** What upstream's tests of the API machinery demand, against our own server. */
+/** Repeats the checks of Kubernetes' conformance tests for the API machinery against Kontiki's server. */
 import test, { type ExecutionContext } from 'ava';
 import { asked, settled, type Asked, type Json } from './asked.ts';
 import { ROWS } from './table.ts';
@@ -125,7 +125,7 @@ conformance('chunksExpired', async (t, f) => {
   const total = 40;
   await templates(f, total);
   const first = (await f.done('GET', `${TEMPLATES}?limit=15`)) as unknown as Page;
-  // More history than is kept, and then a compaction of it.
+  // Writes more history than is retained, and then compacts it.
   for (let at = 0; at < 10; at += 1) await f.done('POST', CONFIGMAPS, configMap(`later-${at}`));
   f.replica.compact(f.replica.reader.local().revision);
   const refused = await f.call('GET', `${TEMPLATES}?limit=15&continue=${first.metadata.continue}`);

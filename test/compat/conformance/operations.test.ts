@@ -1,4 +1,4 @@
-/** One kind after the other through the operations that upstream's `API operations` tests go through. */
+/** Runs each kind through the operations of Kubernetes' `API operations` conformance tests. */
 import test from 'ava';
 import { kindOf } from '#src/api/kinds.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
@@ -28,7 +28,6 @@ for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
     const label = 'special-label=yes';
     const named = (at: number): Json => {
       const metadata = { ...example?.metadata, name: `e2e-${at}`, labels: { 'special-label': 'yes' } };
-      // Its name is its network.
       return { apiVersion, kind: kindName, ...example, metadata } as unknown as Json;
     };
     for (const at of [1, 2, 3]) await f.done('POST', here, named(at));
@@ -53,7 +52,7 @@ for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
       });
       await f.done('PUT', `${one}/${subresource}`, status);
     }
-    // Claims and volumes have a finalizer, and the controller that removes it does not run here.
+    // Claims and volumes have a protection finalizer, and the controller that removes it does not run here.
     const unprotect = async (): Promise<void> => {
       if (!kindName.startsWith('PersistentVolume')) return;
       for (const { metadata } of await f.items(`${here}?labelSelector=${label}`))
@@ -74,7 +73,7 @@ for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
   });
 }
 
-test('docs/reference/conformance.md says what these tests check', (t) => {
+test('docs/reference/conformance.md matches the table of what these tests check', (t) => {
   const cells = (text: string): string[] =>
     text
       .split('\n')

@@ -1,6 +1,7 @@
 /**
- * The program that stands behind Services in the real cluster: the webhooks of all cases, a conversion webhook and a
- * small API server, as one text for `node -e`. The answers are the very functions that the cases have.
+ * The backend program that runs behind Services in the real cluster, as one script for `node -e`. It serves the
+ * admission webhooks of all cases, a conversion webhook and a small API server. Its handlers are the same functions
+ * that the test cases use.
  */
 import { patchOf } from '#test/support/webhook-server.ts';
 import { addStage, CASES, deny } from './webhook-cases.ts';
@@ -14,7 +15,7 @@ interface Cross {
   hostPort?: string;
 }
 
-/** hostPort of v1 is host and port of v2. */
+/** Converts between the versions: `hostPort` in v1 corresponds to `host` and `port` in v2. */
 function converted({ host, port, hostPort, ...rest }: Cross, apiVersion: string): Cross {
   if (apiVersion.endsWith('/v1')) {
     return { ...rest, apiVersion, hostPort: hostPort ?? `${host ?? ''}:${port ?? ''}` };
@@ -23,7 +24,7 @@ function converted({ host, port, hostPort, ...rest }: Cross, apiVersion: string)
   return { ...rest, apiVersion, host: itsHost, port: itsPort };
 }
 
-/** Only what `node -e` has: no imports of ours. */
+/** The server's source. It can use only what `node -e` provides, and no project imports. */
 const SERVER = `
 const objects = new Map();
 const clients = [];
@@ -53,7 +54,9 @@ require('node:https').createServer({ key: process.env.KEY, cert: process.env.CER
 }).listen(${PROGRAM_PORT});
 `;
 
-/** The text of functions is without types by now: the runtime has stripped them. */
+/**
+ * Returns the program's source. The functions' text is plain JavaScript, because Node has already stripped the types.
+ */
 export function programText(): string {
   const answers = CASES.map(({ row, answer }) => `${row.toLowerCase()}: ${answer.toString()}`);
   return [

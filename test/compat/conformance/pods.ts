@@ -1,4 +1,4 @@
-/** Upstream's tests whose backend is a Pod behind a Service, and some that wait for Pods. */
+/** The conformance tests whose backend is a Pod behind a Service, and some that wait for Pods. */
 import type { ExecutionContext } from 'ava';
 import type { Lab } from '#test/support/lab.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
@@ -33,7 +33,7 @@ function hookedAt(t: ExecutionContext, c: RealCluster, row: string): Hooked {
   };
 }
 
-/** The rows of this cluster alone, and two of the table whose Pods have to run. */
+/** The conformance rows that run only in the real cluster, plus two other rows that need running Pods. */
 const real: Record<keyof typeof REAL_ROWS | 'scaleDeployment' | 'replicaSets', Body> = {
   async convertOne(t, c, h) {
     await h.done('POST', CRDS, converting(c, 'v1'));
@@ -87,7 +87,7 @@ const real: Record<keyof typeof REAL_ROWS | 'scaleDeployment' | 'replicaSets', B
       metadata: { name: 'f' },
     });
     t.is(((await h.done('GET', flunders))['items'] as Json[])[0]?.metadata.name, 'f');
-    // The stock kubectl finds it by discovery.
+    // The stock kubectl finds the aggregated resource through discovery.
     const listed = await c.lab.kubectl('get', 'flunders', '-o', 'name');
     t.is(listed.stdout, 'flunder.wardle.example.com/f\n', listed.stderr);
     t.is((await c.lab.kubectl('delete', 'flunder', 'f')).code, 0);
@@ -223,12 +223,16 @@ async function removed(c: RealCluster, h: Hooked, propagationPolicy: string): Pr
 }
 
 /**
- * What a whole run asks of the Pod as a webhook: about a Pod that runs, about one that is made, and where no Service answers. The server
- * judges by the answer wherever it comes from, and webhooks.test.ts has all cases.
+ * The webhook cases that a normal run tests with a Pod as the backend: a request about a running Pod, one about a new
+ * Pod, and one whose Service does not respond. That is enough because the server treats a response the same wherever it
+ * comes from, and webhooks.test.ts runs all cases.
  */
 const BY_A_POD: readonly Case['row'][] = ['denyAttach', 'mutateDefaults', 'failClosed'];
 
-/** With a Pod as the webhook, the converter and the other API server. They take the namespace `default` and all webhooks for themselves. */
+/**
+ * Runs the cases in which a Pod is the admission webhook, the conversion webhook or the aggregated API server. They
+ * need exclusive use of the namespace `default` and of all webhooks.
+ */
 export async function podCases(t: ExecutionContext, lab: Lab): Promise<void> {
   const c = await realCluster(lab);
   try {

@@ -1,4 +1,7 @@
-/** What upstream's tests of quotas demand. The count that a controller makes is asked for instead of waited for. */
+/**
+ * Repeats the checks of Kubernetes' conformance tests for ResourceQuotas. The tests trigger the controller's usage
+ * count instead of waiting for it.
+ */
 import test, { type ExecutionContext } from 'ava';
 import { asked, type Asked, type Json } from './asked.ts';
 import { QUOTA_ROWS } from './rows-more.ts';
@@ -54,7 +57,7 @@ for (const [row, resource, url, body] of [
     const before = Number((await used(f, 'q'))[resource]);
     await f.done('POST', url, { ...body, metadata: { name: 'one' } });
     t.is(Number((await used(f, 'q'))[resource]), before + 1);
-    // A ReplicationController leaves its Pods by default, which the garbage collector has to see to first.
+    // Deleting a ReplicationController orphans its Pods by default, which would first need the garbage collector.
     await f.done('DELETE', `${url}/one`, { propagationPolicy: 'Background' });
     t.is(Number((await used(f, 'q'))[resource]), before);
   });
@@ -152,7 +155,7 @@ for (const [row, scopes, first, second] of [
   });
 }
 
-test('a quota below what is used refuses more, takes what stays, and says both', async (t) => {
+test('a ResourceQuota lowered below its usage rejects new Pods, keeps existing ones, and reports both numbers', async (t) => {
   const f = await asked(t);
   await quota(f, 'q', { pods: '3' });
   for (const name of ['a', 'b', 'c']) await f.done('POST', `${SPACE}/pods`, pod(name, undefined));
@@ -169,7 +172,7 @@ test('a quota below what is used refuses more, takes what stays, and says both',
   t.is((await f.call('POST', `${SPACE}/pods`, pod('d', undefined))).status, 201);
 });
 
-test('a Pod that should have ended long ago leaves its place to the next, and is given back once', async (t) => {
+test('a Pod long past its deletion grace period stops counting against a quota, and is released only once', async (t) => {
   const f = await asked(t);
   await quota(f, 'q', { pods: '1' });
   await f.done('POST', `${SPACE}/pods`, pod('lost', undefined, { nodeName: 'gone' }));
@@ -182,7 +185,7 @@ test('a Pod that should have ended long ago leaves its place to the next, and is
   t.deepEqual(await used(f, 'q'), { pods: '1' });
 });
 
-test('a Pod that is removed long after it should have ended leaves its place at once', async (t) => {
+test('removing a Pod long past its deletion grace period frees its quota at once', async (t) => {
   const f = await asked(t);
   await quota(f, 'q', { pods: '1' });
   await f.done('POST', `${SPACE}/pods`, pod('lost', undefined, { nodeName: 'gone' }));
@@ -197,7 +200,7 @@ test('a Pod that is removed long after it should have ended leaves its place at 
   t.is(f.replica.counts.proposed, proposed + 1, 'counted once, then only shown');
 });
 
-test('scopes select by priority and by the class of a volume; storage is counted for each class', async (t) => {
+test('quota scopes select by PriorityClass and VolumeAttributesClass, and storage is counted per StorageClass', async (t) => {
   const f = await asked(t);
   const scope = (scopeName: string, value: string): object => ({
     scopeSelector: { matchExpressions: [{ scopeName, operator: 'In', values: [value] }] },

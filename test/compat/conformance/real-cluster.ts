@@ -1,4 +1,7 @@
-/** A real cluster for the tests whose backend is a Pod behind a Service: that of the stock clients (clients.test.ts). */
+/**
+ * A real cluster for the tests whose backend is a Pod behind a Service. It is the same cluster that the stock clients
+ * use (clients.test.ts).
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
 import { join } from 'node:path';
@@ -17,14 +20,17 @@ const READY_MS = 60_000;
 export interface RealCluster {
   lab: Lab;
   call: Hooked['call'];
-  /** Of the Service's server, as configurations hold it. */
+  /** The CA of the backend's certificate, encoded as in a webhook configuration. */
   caBundle: string;
-  /** Until it gives something. */
+  /** Polls `check` until it returns a value. */
   until: <T>(what: string, check: () => Promise<T | undefined | false>) => Promise<T>;
   close(): void;
 }
 
-/** The lab's server is reached through its namespace by way of a socket in its directory. */
+/**
+ * A relay script that makes the API server in the lab's network namespace reachable through a Unix socket in its
+ * directory.
+ */
 const RELAY = `
 const { createServer, connect } = require('node:net');
 createServer((socket) => {
@@ -37,8 +43,8 @@ createServer((socket) => {
 export async function realCluster(lab: Lab): Promise<RealCluster> {
   const socketPath = join(lab.data, '..', 'api.sock');
   const relay = background(lab, process.execPath, '-e', RELAY, socketPath, String(lab.port));
-  // A new connection for each question would cost both sides more than most answers. With a judge of names of its own a request never
-  // gets one that is open, so the judge is the agent's.
+  // Uses keep-alive, because a new connection would cost more than most requests. `checkServerIdentity` is set on the
+  // agent, because a request with its own never reuses a connection.
   const agent = new Agent({ keepAlive: true, checkServerIdentity: () => undefined });
   const close = (): void => {
     agent.destroy();
@@ -94,7 +100,7 @@ function callerOf(lab: Lab, socketPath: string, agent: Agent): Hooked['call'] {
     });
 }
 
-/** A Pod that runs the program, and its Service. Returns the authority of its certificate. */
+/** Starts a Pod that runs the backend program, and its Service. Returns the CA of its certificate. */
 async function runBackend(call: Hooked['call']): Promise<string> {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'backends', validityDays: 1 });
@@ -140,7 +146,7 @@ async function runBackend(call: Hooked['call']): Promise<string> {
   return Buffer.from(authority.certificatePem).toString('base64');
 }
 
-/** The end of a test: whatever the cases leave, so that the next begins with nothing. */
+/** Deletes whatever a test case left behind, so that the next one starts clean. */
 export async function sweep(t: ExecutionContext, { call, until }: RealCluster): Promise<void> {
   const here = '/api/v1/namespaces/default';
   for (const url of [

@@ -1,4 +1,7 @@
-/** Rows of the table for [sig-apps]: what needs a controller, in virtual time with Pods that become ready. */
+/**
+ * The conformance table's rows for [sig-apps]. These tests need a controller, and run in virtual time with Pods that
+ * become ready.
+ */
 import type { Row } from './table.ts';
 
 const row = (name: string, checks: string[], skips: string[] = []): Row => ({ name, checks, skips });

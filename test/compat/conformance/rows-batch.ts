@@ -1,4 +1,7 @@
-/** Rows of the table for Jobs, CronJobs and StatefulSets, in virtual time. A test says how their Pods end. */
+/**
+ * The conformance table's rows for Jobs, CronJobs and StatefulSets, in virtual time. Each test decides how its Pods
+ * exit.
+ */
 import type { Row } from './table.ts';
 
 const row = (name: string, checks: string[], skips: string[] = []): Row => ({ name, checks, skips });

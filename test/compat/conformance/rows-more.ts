@@ -1,4 +1,7 @@
-/** More rows of the table: DaemonSets, admission, custom resources, quotas. Names as upstream's; where a test needs a Pod, what stands for it is said. */
+/**
+ * The conformance table's rows for DaemonSets, admission, custom resources and quotas, under their upstream names. If a
+ * test needs a Pod, its row says what replaces the Pod.
+ */
 import { APPS_ROWS } from './rows-apps.ts';
 import { BATCH_ROWS } from './rows-batch.ts';
 import type { Row } from './table.ts';
@@ -198,7 +201,7 @@ export const QUOTA_ROWS = {
   ]),
 } satisfies Record<string, Row>;
 
-/** Only in a real cluster (pods.test.ts), where the backend is a Pod behind a Service. */
+/** The rows that run only in a real cluster (pods.ts), where the backend is a Pod behind a Service. */
 export const REAL_ROWS = {
   convertOne: row(
     '[sig-api-machinery] CustomResourceConversionWebhook [Privileged:ClusterAdmin] should be able to convert from CR v1 to CR v2',

@@ -1,7 +1,10 @@
-/** Rows of the table whose tests run containers: which case of test/e2e/pods.test.ts stands for each. Names as upstream's. */
+/**
+ * The conformance table's rows whose tests run containers, under their upstream names, each with the case of
+ * test/e2e/pods.test.ts that covers it.
+ */
 import type { Row } from './table.ts';
 
-/** Case, then what the names begin with, then how they go on. */
+/** For each e2e case, the upstream test names as a map from prefix to endings. */
 const BY_CASE: [string, Record<string, string[]>][] = [
   [
     'environment',

@@ -1,7 +1,7 @@
 /**
- * The conformance tests of Kubernetes that ask the API alone (test/conformance/testdata/conformance.yaml, by their names),
- * with what ours of the same name check of the upstream assertions and what they leave out. A section of
- * docs/reference/conformance.md is written from it.
+ * The Kubernetes conformance tests that use only the API, by their names in test/conformance/testdata/conformance.yaml.
+ * Each row lists which upstream assertions Kontiki's test of the same name checks and which it skips. A section of
+ * docs/reference/conformance.md is generated from this table.
  */
 import { MORE_ROWS } from './rows-more.ts';
 import { POD_ROWS } from './rows-pods.ts';
@@ -9,11 +9,11 @@ import { POD_ROWS } from './rows-pods.ts';
 export interface Row {
   name: string;
   checks: string[];
-  /** Empty: covered in full. */
+  /** The upstream assertions that are not checked. Empty if the test is fully covered. */
   skips: string[];
 }
 
-/** What `API operations` means upstream: these, each followed by a look. */
+/** The operations of an upstream `API operations` test. The result of each is checked. */
 const OPERATIONS = [
   'group, version and resource in discovery',
   'create, get, list in a namespace and over all, by label',
@@ -298,8 +298,8 @@ export const NOT_HERE: [string, string][] = [
   ['[sig-node] and [sig-storage] tests that run Pods and are not counted above', 'not run'],
 ];
 
-/** `[sig-apps] Daemon set [Serial] should …` is of the area apps and about a `Daemon set`. */
-/** Suites whose names are more than the first word, or less than all that comes before `should`. */
+/** For example, `[sig-apps] Daemon set [Serial] should …` belongs to the area apps and the suite `Daemon set`. */
+/** The suite names that cannot be derived from a test name's first word or from the text before `should`. */
 const SUITES =
   /^(Container Lifecycle Hook|Container Runtime|Downward API|EmptyDir|Ephemeral Containers|Kubelet|Probing container|Projected|Secrets|Security Context|Subpath|Variable Expansion)\b/;
 

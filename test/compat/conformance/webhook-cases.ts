@@ -1,4 +1,7 @@
-/** What upstream's tests of admission webhooks demand, to be asked of a server in this process and of a real cluster. */
+/**
+ * The cases of Kubernetes' conformance tests for admission webhooks. They run against both an in-process server and a
+ * real cluster.
+ */
 import type { ExecutionContext } from 'ava';
 import { patchOf, type Review } from '#test/support/webhook-server.ts';
 import type { Json } from './asked.ts';
@@ -14,9 +17,9 @@ const FOOS = '/apis/example.com/v1/namespaces/default/foos';
 export const MERGE = { 'content-type': 'application/merge-patch+json' };
 const DEADLINE_SECONDS = 1;
 
-/** A server to ask, and the webhook of this case. */
+/** An API server to send requests to, together with the webhook of one test case. */
 export interface Hooked {
-  /** What `attach` to a Pod is refused with. */
+  /** Tries to attach to a Pod and returns the rejection message. */
   attach(): Promise<string>;
   call(
     method: string,
@@ -25,13 +28,13 @@ export interface Hooked {
     headers?: Record<string, string>,
   ): Promise<{ status: number; object: Json; text: string }>;
   done(method: string, url: string, body?: unknown): Promise<Json>;
-  /** `webhooks` as far as they are not the same for all. */
+  /** Registers a webhook configuration. `webhooks` needs only the fields that differ from the shared defaults. */
   register(url: string, name: string, webhooks: object[], labels?: Record<string, string>): Promise<Json>;
 }
 
 export type Answer = (review: Review) => Record<string, unknown> | undefined;
 
-/** What every way of asking has in common. `client` says where the webhook is. */
+/** Builds the request helpers that both kinds of server share. `client` gives the webhook's location. */
 export function askedWith(
   t: ExecutionContext,
   call: Hooked['call'],
@@ -264,7 +267,7 @@ conformance(
       void (await h.done('PATCH', `${VALIDATING}/hook`, { webhooks: [{ ...webhook, ...changed }] }));
     await set({ failurePolicy: 'Ignore' });
     t.is((await h.call('POST', MAPS, map('a'))).status, 201);
-    // Longer than the webhook takes, also by default (10 s).
+    // This timeout is longer than the webhook takes, as is the default of 10 s.
     await set({ timeoutSeconds: 5 });
     t.is((await h.call('POST', MAPS, map('b'))).status, 201);
     await set({ timeoutSeconds: undefined });

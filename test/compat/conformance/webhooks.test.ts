@@ -1,4 +1,7 @@
-/** What upstream's tests of admission webhooks and policies demand, with a real HTTPS server as the webhook. */
+/**
+ * Repeats the checks of Kubernetes' conformance tests for admission webhooks and policies, with a real HTTPS server as
+ * the webhook.
+ */
 import test, { type ExecutionContext } from 'ava';
 import { findKind } from '#src/api/kinds.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
@@ -56,7 +59,7 @@ for (const [row, spec] of [
       ...head('ValidatingAdmissionPolicy'),
       spec: { ...spec, matchConstraints },
     });
-    // Upstream waits for it; no warnings.
+    // The upstream test waits for this status, which has no type check warnings.
     t.deepEqual(policy['status'], { observedGeneration: 1, typeChecking: {} });
     await h.done('POST', `${API}/validatingadmissionpolicybindings`, {
       ...head('ValidatingAdmissionPolicyBinding'),
