@@ -1,4 +1,7 @@
-/** What must hold of the whole cluster after every step; throws the sentence that does not. */
+/**
+ * The invariants that must hold for the whole Raft cluster after every step. A violation throws an error that states
+ * the invariant.
+ */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import { createClusterChecker } from '#src/consensus/raft/invariants.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -6,12 +9,12 @@ import type { Entry, Message, NodeId } from '#src/consensus/raft/types.ts';
 import type { DurableState, Member } from './member.ts';
 
 export class Checks {
-  /** By index: what some node applied there. */
+  /** The entry that some node has applied at each index. */
   readonly truth = new Map<number, string>();
-  /** The highest index that some node knew committed. */
+  /** The highest index that any node has known to be committed. */
   committedIndex = 0;
   readonly #cluster = createClusterChecker();
-  /** By "voter term": the candidate. */
+  /** The candidate that each voter chose, keyed by "voter term". */
   readonly #votes = new Map<string, NodeId>();
   readonly #commitOf = new Map<Raft, number>();
 
@@ -42,13 +45,14 @@ export class Checks {
     }
   }
 
-  /** CommittedIsDurable: what a leader calls committed is on the disks of a quorum. */
+  /** CommittedIsDurable: every entry that a leader considers committed is on the disks of a quorum. */
   #checkDurable(leader: Raft, members: Member[]): void {
     const index = leader.commitIndex;
     if ((this.#commitOf.get(leader) ?? 0) >= index) return;
     this.#commitOf.set(leader, index);
     const term = leader.log.termAt(index);
-    // What was committed in terms before is on a quorum of the members of that time.
+    // An entry committed in an earlier term is on a quorum of that term's configuration, which may differ from the
+    // current one.
     if (term !== leader.currentTerm) return;
     const disks = new Map(members.map(({ id, disk }) => [id, disk]));
     if (!hasQuorum(leader.configuration, (id) => holds(disks.get(id), index, term)))
@@ -58,7 +62,8 @@ export class Checks {
 
 function holds(disk: DurableState | undefined, index: number, term: number): boolean {
   if (!disk) return false;
-  // An acknowledgement from before the damage may still come; who is impaired elects nobody without the entry.
+  // An acknowledgement sent before the disk damage may still arrive. That is safe, because an impaired member votes for
+  // no candidate that lacks the entry.
   if (disk.repairTo >= index) return true;
   return (disk.snapshot?.meta.index ?? 0) >= index || disk.entries.some((e) => e.index === index && e.term === term);
 }

@@ -1,4 +1,4 @@
-/** One core under the microscope: the test plays the disk and all the other members. */
+/** A harness for a single Raft core, in which the test acts as the disk and as all other members. */
 import { Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import { plantedMutations } from './plant.ts';
 import type { RaftConfig } from '#src/consensus/raft/raft.ts';
@@ -21,23 +21,23 @@ export interface CoreOptions {
   learners?: NodeId[];
   term?: number;
   votedFor?: NodeId;
-  /** Terms of the entries 1, 2, 3 ... */
+  /** The terms of the log entries 1, 2, 3 and so on. */
   logTerms?: number[];
   commitIndex?: number;
   repairTo?: number;
   repairTerm?: number;
-  /** How far a last write went that was cut off. */
+  /** The index and term that an interrupted last write would have reached. */
   doubt?: { index: number; term: number };
   config?: Partial<RaftConfig>;
   snapshot?: SnapshotMeta;
   entries?: Entry[];
-  /** Draws the election timeout; 0: the shortest. */
+  /** The random source for the election timeout. A result of 0 gives the shortest timeout. */
   randomBelow?: (bound: number) => number;
 }
 
 export class Core {
   readonly raft: Raft;
-  /** Not yet synced, for tests that hold the disk back. */
+  /** The Ready batches that are not yet synced, for tests that delay the disk. */
   held: Ready[] = [];
   /** When false, readies stay in `held` until `sync`. */
   syncs = true;
@@ -70,7 +70,7 @@ export class Core {
     this.take();
   }
 
-  /** Everything that became ready is done; the messages that left. */
+  /** Processes all pending Ready batches and returns the messages that were sent. */
   take(): Sent[] {
     const sent: Sent[] = [];
     for (let ready = this.raft.ready(); ready; ready = this.raft.ready()) {
@@ -86,7 +86,7 @@ export class Core {
     return sent;
   }
 
-  /** The oldest `count` readies that were held back become durable. */
+  /** Makes the oldest `count` held Ready batches durable. */
   sync(count = Infinity): Sent[] {
     return [...this.#syncAll(count), ...this.take()];
   }
@@ -108,19 +108,19 @@ export class Core {
     return sent;
   }
 
-  /** Silence until the election timeout: this node asks for pre-votes. */
+  /** Advances to the election timeout, so that this node requests pre-votes. */
   timeOut(): Sent[] {
     return this.tick(this.raft.config.electionTimeoutTicks);
   }
 
-  /** Time out, and be granted the pre-votes of these: the requests for real votes. */
+  /** Times out and receives pre-votes from `granting`. Returns the real vote requests. */
   campaign(...granting: NodeId[]): Sent[] {
     this.timeOut();
     const term = this.raft.currentTerm + 1;
     return granting.flatMap((from) => this.deliver(from, { type: 'voteReply', term, preVote: true, granted: true }));
   }
 
-  /** Win an election with the votes of these: what the new leader sends. */
+  /** Wins an election with the votes of `granting`. Returns the messages that the new leader sends. */
   lead(...granting: NodeId[]): Sent[] {
     this.campaign(...granting);
     return granting.flatMap((from) => this.deliver(from, this.vote(true)));
@@ -130,7 +130,7 @@ export class Core {
     return this.do((raft) => void raft.propose(texts.map((text) => new TextEncoder().encode(text))));
   }
 
-  /** A reply of a member, in the current term. */
+  /** Builds a member's vote reply in the current term. */
   vote(granted: boolean): Message {
     return { type: 'voteReply', term: this.raft.currentTerm, preVote: false, granted };
   }
@@ -195,7 +195,7 @@ export function heartbeat(fields: Partial<Of<'heartbeat'>> = {}): Message {
   return { type: 'heartbeat', term: 1, commitIndex: 0, context: 0, ...fields };
 }
 
-/** Only the messages of this type, with whom they go to. */
+/** Filters the sent messages by type, and adds the recipient to each. */
 export function only<T extends Message['type']>(sent: Sent[], type: T): (Of<T> & { to: NodeId })[] {
   return sent.flatMap(({ to, message }) => (message.type === type ? [{ ...(message as Of<T>), to }] : []));
 }

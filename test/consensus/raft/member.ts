@@ -1,17 +1,17 @@
 /**
- * One node of the in-memory cluster: a core, and a disk that is durable only after a sync. Readies wait
- * on the disk in their order, several at a time; a crash loses those that wait and what they would have sent.
+ * One node of the in-memory Raft cluster: a core, and a disk that is durable only after a sync. Several Ready batches
+ * can wait for the disk in order. A crash loses the waiting batches and the messages they would have sent.
  */
 import type { RaftMark } from '#src/consensus/raft/marks.ts';
 import { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftConfig } from '#src/consensus/raft/raft.ts';
 import type { Entry, HardState, Message, NodeId, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
-/** What was applied, by index; a snapshot holds a copy. */
+/** The applied entries, by index. A snapshot holds a copy. */
 export type State = readonly string[];
 export type Outgoing = { to: NodeId; message: Message };
 export type Snapshot = { meta: SnapshotMeta; state: State };
-/** A snapshot on its way, with the term of the leader that sends it. */
+/** A snapshot in transit, with the term of the leader that sends it. */
 export type Transfer = Snapshot & { from: NodeId; to: NodeId; term: number };
 
 type Write =
@@ -23,21 +23,24 @@ export interface DurableState {
   hardState: HardState | undefined;
   snapshot: Snapshot | undefined;
   entries: Entry[];
-  /** Entries up to here were acknowledged and some are lost. */
+  /** If not 0, entries up to this index were acknowledged and some of them are lost. */
   repairTo: number;
-  /** … and none of them is of a newer term. */
+  /** The highest term that any of the lost entries can have. */
   repairTerm: number | undefined;
-  /** The log before its last cut: what a disk that loses the newer writes shows again. */
+  /** The log before its last truncation, which reappears if the disk loses the newer writes. */
   former: Entry[];
 }
 
-/** What a member asks of the cluster around it. */
+/** What a member needs from the simulated cluster around it. */
 export interface Surroundings {
   config: RaftConfig;
-  /** A core begins, and has not been asked for anything: for those who look on. */
+  /**
+   * Hooks for observers. `mark` receives the core's coverage marks, and `started` is called for each new core before
+   * its first input.
+   */
   mark?: ((mark: RaftMark) => void) | undefined;
   started?: ((member: Member, raft: Raft) => void) | undefined;
-  /** For leases. */
+  /** The current time, which leases use. */
   nowMs(): number;
   randomBelow(bound: number): number;
   send(from: NodeId, outgoing: Outgoing): void;
@@ -51,9 +54,9 @@ export class Member {
   readonly id: NodeId;
   readonly disk: DurableState;
   raft: Raft | undefined;
-  /** Waiting for the disk, oldest first. */
+  /** The writes that wait for the disk, oldest first. */
   writes: Write[] = [];
-  /** Committed, not yet applied. */
+  /** The entries that are committed but not yet applied. */
   toApply: Entry[] = [];
   state: string[] = [];
   installing = false;
@@ -91,7 +94,7 @@ export class Member {
     this.pump();
   }
 
-  /** The first `survive` waiting writes reach the disk all the same; nobody is told. */
+  /** Crashes the node. The first `survive` waiting writes still reach the disk, but are never acknowledged. */
   crash(survive = 0): void {
     this.raft = undefined;
     for (const write of this.writes.splice(0)) {
@@ -103,7 +106,10 @@ export class Member {
     this.installing = false;
   }
 
-  /** The disk loses its log from this entry on, and finds it out at the next start. The process must be down. */
+  /**
+   * Makes the disk lose its log from the entry `from` on, which the node detects at its next start. The node must be
+   * down.
+   */
   damage(from: number): boolean {
     const { entries, snapshot } = this.disk;
     if (this.up || from <= (snapshot?.meta.index ?? 0) || (entries.at(-1)?.index ?? 0) < from) return false;
@@ -113,7 +119,7 @@ export class Member {
     return true;
   }
 
-  /** The disk shows the log as it was before its last cut, and finds out that newer writes are lost. */
+  /** Reverts the disk to the log before its last truncation, so that the node detects that newer writes are lost. */
   damageToFormer(): boolean {
     const { entries, former, snapshot } = this.disk;
     const after = snapshot?.meta.index ?? 0;
@@ -126,7 +132,7 @@ export class Member {
     return true;
   }
 
-  /** Change the core and take what became ready. */
+  /** Runs `act` on the core and collects the resulting Ready batches. */
   drive(act: (raft: Raft) => void): void {
     if (!this.raft) return;
     this.raft.passTime(this.#around.nowMs());
@@ -135,12 +141,13 @@ export class Member {
   }
 
   receive(from: NodeId, message: Message): void {
-    // As the replica does: what comes while a snapshot is installed would not fit to the log on disk.
+    // As in the real replica, appends are dropped during a snapshot install, because they would not match the log on
+    // disk.
     if (message.type === 'append' && this.installing) return;
     this.drive((raft) => raft.receive(from, structuredClone(message)));
   }
 
-  /** A snapshot arrives; the end of it is told later. */
+  /** Receives a snapshot. The sender is notified of the result later. */
   receiveSnapshot(transfer: Transfer): void {
     const wanted =
       this.raft !== undefined &&
@@ -153,14 +160,14 @@ export class Member {
     this.pump();
   }
 
-  /** The oldest waiting write becomes durable. False when none waits. */
+  /** Makes the oldest waiting write durable. Returns false if none is waiting. */
   sync(): boolean {
     const write = this.writes.shift();
     if (!write || !this.raft) return false;
     this.#toDisk(write);
     if (write.kind === 'ready') {
       if (write.ready.hardState) this.raft.persisted(write.ready.id);
-      // The note goes when what it speaks of is on the disk again.
+      // The damage marker is cleared once the lost entries are on disk again.
       if (!this.raft.impaired && this.raft.log.persistedIndex >= this.disk.repairTo) this.disk.repairTo = 0;
       for (const outgoing of write.ready.messagesAfterPersist) this.#around.send(this.id, outgoing);
     } else if (write.kind === 'install') {
@@ -170,7 +177,7 @@ export class Member {
     return true;
   }
 
-  /** Apply up to `count` entries. False when none waits. */
+  /** Applies up to `count` entries. Returns false if none is waiting. */
   apply(count = Infinity): boolean {
     const entries = this.toApply.splice(0, count);
     for (const entry of entries) {
@@ -183,7 +190,7 @@ export class Member {
     return true;
   }
 
-  /** Save what is applied and forget the log before it, but for `trailing` entries. */
+  /** Saves a snapshot of the applied state and compacts the log before it, keeping `trailing` entries. */
   takeSnapshot(trailing: number): void {
     const { raft } = this;
     if (!raft || this.installing || raft.appliedIndex <= (this.disk.snapshot?.meta.index ?? 0)) return;
@@ -191,7 +198,7 @@ export class Member {
     const index = raft.appliedIndex;
     const { configuration, index: configurationIndex } = raft.log.configurationAt(index);
     const meta = { index, term: raft.log.termAt(index) ?? 0, configuration, configurationIndex };
-    // The order of docs/developers/raft-traps.md A3.13: first the snapshot is durable, then the log is cut.
+    // As docs/developers/raft-traps.md A3.13 requires, the snapshot becomes durable before the log is truncated.
     while (this.writes.length > 0) this.sync();
     this.#toDisk({ kind: 'save', snapshot: { meta, state: this.state.slice(0, index + 1) } });
     raft.compact(Math.max(0, index - trailing));

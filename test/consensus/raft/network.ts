@@ -1,6 +1,6 @@
 /**
- * A whole cluster of cores in memory, for tests: a bag of messages, disks that sync when they are told,
- * snapshots on their way, and the checks after every step. Deterministic: everything comes from the seed.
+ * An in-memory cluster of Raft cores for tests. It has a pool of undelivered messages, disks that sync on command,
+ * snapshots in transit, and invariant checks after every step. It is deterministic: all randomness comes from the seed.
  */
 import { bootstrapState, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { Raft, RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
@@ -11,7 +11,7 @@ import { plantedMutations } from './plant.ts';
 import { Member } from './member.ts';
 import type { Surroundings, Transfer } from './member.ts';
 
-/** Messages delivered until a cluster that should be quiet is called noisy. */
+/** The maximum number of messages that `settle` delivers before it reports that the cluster does not go quiet. */
 const SETTLE_STEPS_MAX = 100_000;
 
 export type Envelope = { from: NodeId; to: NodeId } & (
@@ -33,13 +33,13 @@ export class Network {
   readonly checks = new Checks();
   readonly prng: Prng;
   bag: Envelope[] = [];
-  /** Messages from and to these do not arrive: "from>to". */
+  /** The links on which messages are dropped, each as "from>to". */
   readonly cut = new Set<string>();
-  /** For scripts: true loses the envelope when it is sent. */
+  /** A hook for scripted tests. An envelope is dropped on sending if it returns true. */
   loses: (envelope: Envelope) => boolean = () => false;
-  /** ReadIndex answers, by id: the index, or undefined while it waits. */
+  /** The ReadIndex results, by read id. `index` is undefined while the read is pending. */
   readonly reads = new Map<number, { floor: number; index: number | undefined }>();
-  /** True time, in ticks; only `tickAll` moves it. */
+  /** The global time in ticks. Only `tickAll` advances it. */
   nowTicks = 0;
   #readId = 0;
   readonly #around: Surroundings;
@@ -89,7 +89,7 @@ export class Network {
     return leaders.toSorted((a, b) => b.currentTerm - a.currentTerm)[0];
   }
 
-  /** A node with an empty disk, not yet part of any configuration. */
+  /** Adds a node with an empty disk that is not yet part of any configuration. */
   addEmpty(id: NodeId): void {
     this.#enter(new Member(id, this.#around));
   }
@@ -104,7 +104,7 @@ export class Network {
     this.check();
   }
 
-  /** Change a core and check. */
+  /** Runs `act` on a node's core, and then checks the invariants. */
   drive<T>(id: NodeId, act: (raft: Raft) => T): T {
     let result: T | undefined;
     this.member(id).drive((raft) => {
@@ -122,14 +122,14 @@ export class Network {
     return this.drive(id, (raft) => raft.proposeConfiguration(change)).accepted;
   }
 
-  /** Begin a linearizable read; undefined when no leader is known there. Its answer comes into `reads`. */
+  /** Starts a linearizable read, whose result appears in `reads`. Returns undefined if the node knows no leader. */
   read(id: NodeId): number | undefined {
     const read = (this.#readId += 1);
     this.reads.set(read, { floor: this.checks.committedIndex, index: undefined });
     return this.drive(id, (raft) => raft.readIndex(read)) ? read : undefined;
   }
 
-  /** One tick of true time, seen by everybody: leases rest on clocks that run alike. */
+  /** Advances the global time by one tick on all nodes, because leases rely on clocks that run at the same rate. */
   tickAll(): void {
     this.nowTicks += 1;
     for (const id of this.members.keys()) this.tick(id);
@@ -141,7 +141,7 @@ export class Network {
 
   // ── the wire ────────────────────────────────────────────────────────────────────────────────
 
-  /** Cut all links between these and the rest. */
+  /** Cuts all links between these nodes and the rest. */
   isolate(...ids: NodeId[]): void {
     for (const id of this.members.keys()) {
       if (ids.includes(id)) continue;
@@ -154,7 +154,7 @@ export class Network {
     this.loses = () => false;
   }
 
-  /** Deliver one envelope of the bag; a copy stays when it is `repeated`. */
+  /** Delivers one envelope from `bag`. If `repeated` is set, a copy stays there. */
   deliver(at: number, repeated = false): void {
     const envelope = this.bag[at];
     if (!envelope) return;
@@ -191,7 +191,10 @@ export class Network {
     }
   }
 
-  /** Ticks of all nodes, everything delivered after each, until it holds. False when it does not within `ticks`. */
+  /**
+   * Ticks all nodes and delivers all messages after each tick, until `until` is true. Returns false if that does not
+   * happen within `ticks`.
+   */
   run(ticks: number, until: () => boolean = () => false): boolean {
     for (let i = 0; i < ticks; i += 1) {
       this.settle();
@@ -202,19 +205,19 @@ export class Network {
     return until();
   }
 
-  /** Make this node the leader: it alone times out. */
+  /** Makes this node the leader by letting only its election timer expire. */
   elect(id: NodeId): Raft {
     for (let ticks = 0; this.raft(id).role !== 'leader'; ticks += 1) {
       if (ticks > 60) throw new Error(`${id} is not elected`);
       this.tick(id);
-      // The others have to believe that the old leader is silent.
+      // The other nodes must consider the old leader unreachable, or they would not vote.
       for (const [other, { raft }] of this.members) if (other !== id && raft?.role !== 'leader') this.forget(other);
       this.settle();
     }
     return this.raft(id);
   }
 
-  /** Let this node believe that its leader is away, without a candidacy of its own. */
+  /** Makes this node consider its leader unreachable, without starting an election. */
   forget(id: NodeId): void {
     this.drive(id, (raft) => {
       if (raft.leader !== undefined) raft.unreachable(raft.leader);
@@ -237,7 +240,7 @@ export class Network {
     else if (envelope.kind === 'snapshot') this.#endTransfer(envelope.transfer, false);
   }
 
-  /** The sender always learns of the end: its driver has a timeout. */
+  /** The sender always learns that a transfer has ended, because the real driver has a timeout. */
   #endTransfer(transfer: Transfer, ok: boolean): void {
     this.bag.push({ kind: 'snapshotEnd', from: transfer.to, to: transfer.from, transfer, ok });
   }

@@ -1,6 +1,7 @@
 /**
- * The Raft paper (Ongaro and Ousterhout 2014, extended version), sentence by sentence: §5.1 to §5.5, §6,
- * §7 and §8; then chapters 4 and 6 of Ongaro's thesis. Elections here begin with a pre-vote (thesis §9.6); where it matters the test says so.
+ * Checks the Raft paper (Ongaro and Ousterhout 2014, extended version) sentence by sentence: §5.1 to §5.5, §6, §7 and
+ * §8, and then chapters 4 and 6 of Ongaro's thesis. Elections here begin with a pre-vote (thesis §9.6), which a test
+ * mentions where it matters.
  */
 import test from 'ava';
 
@@ -42,7 +43,7 @@ for (const [role, make] of roles) {
   ];
   for (const message of newer) {
     const what = message.type === 'voteReply' && message.preVote ? 'refused preVote' : message.type;
-    test(`raft §5.1: a ${role} that sees a larger term takes it and follows (${what})`, (t) => {
+    test(`raft §5.1: a ${role} that sees a higher term adopts it and becomes a follower (${what})`, (t) => {
       const one = make();
       t.is(one.raft.role, role as typeof one.raft.role);
       one.deliver('n2', message);
@@ -69,7 +70,7 @@ for (const [message, answer] of [
   });
 }
 
-test('raft §5.1: the current term is stored, and never goes back over a restart', (t) => {
+test('raft §5.1: the current term is persisted, and never decreases across a restart', (t) => {
   const one = core({ term: 3 });
   one.syncs = false;
   one.deliver('n2', heartbeat({ term: 7 }));
@@ -84,7 +85,7 @@ test('raft §5.2: when servers start up, they begin as followers', (t) => {
   t.is(core({ term: 4, votedFor: 'n1', logTerms: [4] }).raft.role, 'follower');
 });
 
-test('raft §5.2: a server remains a follower as long as it hears from a leader', (t) => {
+test('raft §5.2: a server remains a follower as long as it receives messages from a leader', (t) => {
   const one = core({ term: 1 });
   for (let round = 0; round < 20; round += 1) {
     one.tick(9);
@@ -105,7 +106,7 @@ test('raft §5.2: leaders send periodic heartbeats to all followers', (t) => {
   );
 });
 
-test('raft §5.2: to begin an election a follower increments its term, votes for itself and asks all others', (t) => {
+test('raft §5.2: to begin an election a follower increments its term, votes for itself and requests votes from all others', (t) => {
   const one = core({ logTerms: [1, 2], term: 2 });
   t.true(only(one.timeOut(), 'vote').every(({ preVote }) => preVote));
   const asked = only(one.deliver('n2', { type: 'voteReply', term: 3, preVote: true, granted: true }), 'vote');
@@ -135,7 +136,7 @@ for (const [size, granted, refused, want] of [
   [4, 2, 0, 'leader'],
   [4, 1, 2, 'follower'],
 ] as const) {
-  test(`raft §5.2: of ${size}, with ${granted} other votes and ${refused} refusals: ${want}`, (t) => {
+  test(`raft §5.2: a candidate among ${size} voters with ${granted} other votes and ${refused} rejections ends up as ${want}`, (t) => {
     const voters = five.slice(0, size);
     const one = core({ voters });
     one.campaign(...voters.slice(1));
@@ -146,7 +147,7 @@ for (const [size, granted, refused, want] of [
   });
 }
 
-test('raft §5.2: a vote that comes twice counts once', (t) => {
+test('raft §5.2: a duplicated vote reply counts only once', (t) => {
   const one = core({ voters: five });
   one.campaign('n2', 'n3');
   one.deliver('n2', one.vote(true), one.vote(true), one.vote(true));
@@ -168,13 +169,13 @@ for (const [votedFor, from, granted] of [
   ['n3', 'n2', false],
   ['n1', 'n2', false],
 ] as const) {
-  test(`raft §5.2: at most one vote a term, first come first served (voted ${votedFor}, ${from} asks)`, (t) => {
+  test(`raft §5.2: a server grants at most one vote per term, first come first served (voted for ${votedFor}, ${from} requests)`, (t) => {
     const one = core({ term: 3, ...(votedFor === undefined ? {} : { votedFor }) });
     t.like(only(one.deliver(from, vote({ term: 3 })), 'voteReply'), [{ granted, term: 3 }]);
   });
 }
 
-test('raft §5.2: once elected, a leader tells all others at once', (t) => {
+test('raft §5.2: a newly elected leader immediately sends heartbeats to all other servers', (t) => {
   const sent = core().lead('n2');
   t.deepEqual(
     only(sent, 'heartbeat').map(({ to }) => to),
@@ -187,7 +188,7 @@ for (const [term, role] of [
   [4, 'follower'],
   [2, 'candidate'],
 ] as const) {
-  test(`raft §5.2: a candidate of term 3 that hears a leader of term ${term} is a ${role}`, (t) => {
+  test(`raft §5.2: a candidate in term 3 that receives an append from a leader of term ${term} ends up as ${role}`, (t) => {
     const one = core({ term: 2 });
     one.campaign('n2');
     one.deliver('n3', append({ term }));
@@ -206,7 +207,7 @@ test('raft §5.2: after a split vote a candidate times out and begins another el
   t.is(one.raft.role, 'candidate');
 });
 
-test('raft §5.2: election timeouts are drawn from a fixed interval, anew each time', (t) => {
+test('raft §5.2: election timeouts are drawn at random from a fixed interval', (t) => {
   const timeouts = (config: Partial<RaftConfig>): number[] => {
     const seen = new Set<number>();
     for (let draw = 0; draw < 10; draw += 1) {
@@ -233,7 +234,7 @@ test('raft §5.3: a command is appended to the log and sent to all others in par
   ]);
 });
 
-test('raft §5.3: a follower takes no proposals, and says who leads', (t) => {
+test('raft §5.3: a follower rejects proposals and names the leader', (t) => {
   const one = core({ term: 1 });
   one.deliver('n2', heartbeat());
   t.deepEqual(one.raft.propose([new Uint8Array(1)]), { accepted: false, reason: 'notLeader', leader: 'n2' });
@@ -248,7 +249,7 @@ for (const [size, acks, committed] of [
   [4, 1, false],
   [4, 2, true],
 ] as const) {
-  test(`raft §5.3: of ${size}, an entry that ${acks} others have is ${committed ? '' : 'not '}committed`, (t) => {
+  test(`raft §5.3: with ${size} voters, an entry acknowledged by ${acks} followers is ${committed ? '' : 'not '}committed`, (t) => {
     const voters = five.slice(0, size);
     const one = leader({ voters });
     one.propose('x');
@@ -259,7 +260,7 @@ for (const [size, acks, committed] of [
 }
 
 for (const logTerms of [[], [2], [1, 2], [1]]) {
-  test(`raft §5.3: a commit commits all before it, also of earlier leaders (${logTerms.join()})`, (t) => {
+  test(`raft §5.3: committing an entry also commits all earlier entries, including those of previous leaders (${logTerms.join()})`, (t) => {
     const one = core({ logTerms, term: 2 });
     one.lead('n2');
     one.propose('x');
@@ -271,7 +272,7 @@ for (const logTerms of [[], [2], [1, 2], [1]]) {
   });
 }
 
-test('raft §5.3: the commit index travels with appends; a follower applies in log order', (t) => {
+test('raft §5.3: appends carry the commit index, and a follower applies entries in log order', (t) => {
   const one = leader();
   one.propose('x');
   t.true(only(one.deliver('n2', one.accept(2)), 'append').some(({ commitIndex }) => commitIndex === 2));
@@ -297,7 +298,7 @@ for (const [prevIndex, prevTerm, rejected] of [
   [2, 1, true],
   [3, 3, true],
 ] as const) {
-  test(`raft §5.3: a follower with terms 1,2 ${rejected ? 'refuses' : 'takes'} what follows (${prevIndex}, ${prevTerm})`, (t) => {
+  test(`raft §5.3: a follower with log terms 1,2 ${rejected ? 'refuses' : 'takes'} an append with prevIndex ${prevIndex} and prevTerm ${prevTerm}`, (t) => {
     const follower = core({ logTerms: [1, 2], term: 2 });
     const sent = follower.deliver('n2', append({ term: 2, prevIndex, prevTerm }));
     t.like(only(sent, 'appendReply'), [{ rejected, index: prevIndex }]);
@@ -311,14 +312,14 @@ for (const [prevIndex, prevTerm, newTerms, want] of [
   [0, 0, [3], [3]],
   [1, 1, [2, 2], [1, 2, 2]],
 ] as const) {
-  test(`raft §5.3: a log of 1,2 given ${newTerms.join()} after ${prevIndex} becomes ${want.join()}`, (t) => {
+  test(`raft §5.3: a log with terms 1,2 that receives terms ${newTerms.join()} after index ${prevIndex} becomes ${want.join()}`, (t) => {
     const follower = core({ logTerms: [1, 2], term: 4 });
     follower.deliver('n2', append({ term: 4, prevIndex, prevTerm, entries: entriesAfter(prevIndex, newTerms) }));
     t.deepEqual(follower.logTerms, [...want]);
   });
 }
 
-/** Figure 7: the logs that a new leader of term 8 may meet. */
+/** The leader's log from figure 7. The follower logs that a new leader of term 8 may find are listed below. */
 const leaderTerms = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
 for (const [name, terms] of [
   ['a', [1, 1, 1, 4, 4, 5, 5, 6, 6]],
@@ -328,7 +329,7 @@ for (const [name, terms] of [
   ['e', [1, 1, 1, 4, 4, 4, 4]],
   ['f', [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3]],
 ] as [string, number[]][]) {
-  test(`raft §5.3, figure 7 (${name}): the leader brings the follower's log to its own, a term at a time`, (t) => {
+  test(`raft §5.3, figure 7 (${name}): the leader makes the follower's log match its own, backing up one term at a time`, (t) => {
     const one = core({ logTerms: leaderTerms, term: 7 });
     const follower = core({ id: 'n2', logTerms: terms, term: 7 });
     one.campaign('n3');
@@ -346,12 +347,12 @@ for (const [name, terms] of [
   });
 }
 
-test('raft §5.3: a new leader begins with the index after its last', (t) => {
+test('raft §5.3: a new leader initializes nextIndex to the index after its last entry', (t) => {
   const one = core({ logTerms: [1, 1, 2] });
   t.true(only(one.lead('n2'), 'append').every(({ prevIndex, prevTerm }) => prevIndex === 3 && prevTerm === 2));
 });
 
-test('raft §5.3: a leader sends again for ever to a follower that does not answer', (t) => {
+test('raft §5.3: a leader retries appends indefinitely to an unresponsive follower', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.isolate('n3');
@@ -384,7 +385,7 @@ for (const [own, lastLogTerm, lastLogIndex, granted] of [
   [[1, 3, 3], 2, 9, false],
   [[1], 0, 0, false],
 ] as const) {
-  test(`raft §5.4.1: a log of terms ${own.join()} ${granted ? 'grants' : 'refuses'} (${lastLogIndex}, ${lastLogTerm})`, (t) => {
+  test(`raft §5.4.1: a voter with log terms ${own.join()} ${granted ? 'grants' : 'refuses'} a vote for last index ${lastLogIndex} and last term ${lastLogTerm}`, (t) => {
     for (const preVote of [false, true]) {
       const voter = core({ logTerms: [...own], term: 3 });
       const [reply] = only(voter.deliver('n2', vote({ term: 4, lastLogTerm, lastLogIndex, preVote })), 'voteReply');
@@ -398,7 +399,7 @@ for (const [index, commitIndex] of [
   [2, 0],
   [3, 3],
 ]) {
-  test(`raft §5.4.2: only entries of the own term commit by counting (${index} of 1,2,3)`, (t) => {
+  test(`raft §5.4.2: a leader commits only entries of its own term by counting replicas (index ${index} of terms 1,2,3)`, (t) => {
     const one = core({ logTerms: [1, 2], term: 2 });
     one.lead('n2');
     one.deliver('n2', one.accept(index ?? 0));
@@ -406,7 +407,7 @@ for (const [index, commitIndex] of [
   });
 }
 
-test('raft §5.5: a request that comes twice does no harm', (t) => {
+test('raft §5.5: a duplicated append request is harmless', (t) => {
   const follower = core({ term: 1 });
   const message = append({ entries: [entry(1, 1), entry(2, 1)], commitIndex: 1 });
   const [once] = follower.deliver('n2', message);
@@ -435,7 +436,7 @@ test('raft §6: agreement needs separate majorities of the old and the new confi
   }
 });
 
-test('raft §6: entries go to all servers of both configurations, and either may lead', (t) => {
+test('raft §6: in a joint configuration entries go to all servers of both configurations, and a server of either may lead', (t) => {
   const joint = configurationOf(['n2', 'n3', 'n4'], [], three);
   for (const id of ['n1', 'n4']) {
     const one = core({ id, snapshot: { index: 0, term: 0, configuration: joint, configurationIndex: 0 } });
@@ -463,7 +464,7 @@ test('raft §6: a server always uses the latest configuration in its log, commit
   t.deepEqual(one.raft.configuration.votersOutgoing, three);
 });
 
-test('raft §6: the new configuration alone decides once the joint one is committed', (t) => {
+test('raft §6: the leader switches to the new configuration alone once the joint one is committed', (t) => {
   const one = leader();
   one.do((raft) => void raft.proposeConfiguration({ type: 'remove', id: 'n3' }));
   one.deliver('n2', one.accept(2));
@@ -474,7 +475,7 @@ test('raft §6: the new configuration alone decides once the joint one is commit
   t.deepEqual([...one.raft.progress.keys()], ['n2']);
 });
 
-test('raft §6: new servers join without a vote until they have caught up', (t) => {
+test('raft §6: new servers join as non-voting learners until they have caught up', (t) => {
   const network = new Network({ voters: three });
   network.addEmpty('n4');
   network.elect('n1');
@@ -489,7 +490,7 @@ test('raft §6: new servers join without a vote until they have caught up', (t) 
   t.deepEqual(network.raft('n4').configuration.voters, ['n1', 'n2', 'n3', 'n4']);
 });
 
-test('raft §6: requests for votes are disregarded while a leader is believed to be there', (t) => {
+test('raft §6: a server ignores vote requests while it believes that a leader exists', (t) => {
   const one = core({ term: 1 });
   one.deliver('n2', heartbeat());
   t.deepEqual(one.deliver('n3', vote({ term: 9, lastLogTerm: 9, lastLogIndex: 9 })), []);
@@ -499,7 +500,7 @@ test('raft §6: requests for votes are disregarded while a leader is believed to
 
 // ── §7 Log compaction ─────────────────────────────────────────────────────────────────────────────
 
-test('raft §7: the leader sends a snapshot when it has discarded the next entry, and goes on from there', (t) => {
+test("raft §7: the leader sends a snapshot when it has discarded a follower's next entry, and then resumes replication", (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.isolate('n3');
@@ -529,7 +530,7 @@ test('raft §7: a snapshot holds the latest configuration as of its last index',
   t.is(one.raft.log.configurationAt(2).index, 2);
 });
 
-test('raft §7: a snapshot with new information replaces the log; one of a prefix keeps what follows', (t) => {
+test('raft §7: a snapshot that conflicts with the log replaces it, and one that covers a prefix keeps the later entries', (t) => {
   const meta: SnapshotMeta = { index: 3, term: 2, configuration: configurationOf(three), configurationIndex: 0 };
   const conflicting = core({ logTerms: [1, 1, 1, 1], term: 2 });
   conflicting.do((raft) => raft.snapshotInstalled('n2', meta));
@@ -541,14 +542,14 @@ test('raft §7: a snapshot with new information replaces the log; one of a prefi
 
 // ── §8 Client interaction ─────────────────────────────────────────────────────────────────────────
 
-test('raft §8: a leader commits a blank entry at the start of its term', (t) => {
+test('raft §8: a leader commits a no-op entry at the start of its term', (t) => {
   const one = core({ logTerms: [1] });
   t.true(only(one.lead('n2'), 'append').every(({ entries }) => entries.length === 1 && entries[0]?.type === 'noop'));
   one.deliver('n2', one.accept(2));
   t.is(one.raft.commitIndex, 2);
 });
 
-test('raft §8: a leader hears from a majority before it answers a read', (t) => {
+test('raft §8: a leader confirms its leadership with a majority before it serves a read', (t) => {
   const one = leader({ voters: five });
   const sent = one.do((raft) => t.true(raft.readIndex(1)));
   t.is(only(sent, 'heartbeat').length, 4);
@@ -560,7 +561,7 @@ test('raft §8: a leader hears from a majority before it answers a read', (t) =>
   t.deepEqual(one.reads, [{ id: 1, index: 1 }]);
 });
 
-test('raft §8: a read sees all that was committed before it, whoever is asked', (t) => {
+test('raft §8: a read on any node sees everything that was committed before it', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.propose('n1', 'x');
@@ -574,7 +575,7 @@ test('raft §8: a read sees all that was committed before it, whoever is asked',
 
 // ── Thesis, chapter 4: changes of members ─────────────────────────────────────────────────────────
 
-test('thesis §4.1: requests are taken from a leader and a candidate that the own configuration does not name', (t) => {
+test('thesis §4.1: a server accepts requests from a leader or candidate that is not in its own configuration', (t) => {
   const voter = core({ term: 1 });
   t.like(only(voter.deliver('n9', vote({ term: 2 })), 'voteReply'), [{ to: 'n9', granted: true }]);
   const sent = voter.deliver('n9', append({ term: 2, entries: [entry(1, 2)], commitIndex: 1 }));
@@ -582,7 +583,7 @@ test('thesis §4.1: requests are taken from a leader and a candidate that the ow
   t.is(voter.raft.leader, 'n9');
 });
 
-test('thesis §4.2.1: a new server that does not answer delays nobody, and can be taken out again', (t) => {
+test('thesis §4.2.1: an unresponsive new learner does not delay commits, and can be removed again', (t) => {
   const one = leader();
   one.do((raft) => void raft.proposeConfiguration({ type: 'addLearner', id: 'n4', address: 'n4' }));
   one.deliver('n2', one.accept(2));
@@ -594,7 +595,7 @@ test('thesis §4.2.1: a new server that does not answer delays nobody, and can b
   t.deepEqual([one.raft.commitIndex, ...one.raft.progress.keys()], [4, 'n2', 'n3']);
 });
 
-test('thesis §4.3: in a joint configuration neither majority alone elects', (t) => {
+test('thesis §4.3: in a joint configuration neither majority alone can elect a leader', (t) => {
   const joint = configurationOf(['n1', 'n4', 'n5'], [], three);
   for (const [others, role] of [
     [['n2', 'n3'], 'candidate'],
@@ -609,7 +610,7 @@ test('thesis §4.3: in a joint configuration neither majority alone elects', (t)
   }
 });
 
-test('thesis §4.3: several members are exchanged at once, whatever the old ones do afterwards', (t) => {
+test('thesis §4.3: several voters are replaced in one change, after which commits no longer need the old ones', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   for (const id of ['n4', 'n5']) {
@@ -626,13 +627,13 @@ test('thesis §4.3: several members are exchanged at once, whatever the old ones
   t.deepEqual(network.raft('n1').configuration.learners, ['n2', 'n3']);
 });
 
-test('thesis §4.3: a joint configuration outlives its leader; the next one ends it', (t) => {
+test('thesis §4.3: a joint configuration survives the loss of its leader, and the next leader completes it', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.addEmpty('n4');
   network.change('n1', { type: 'addLearner', id: 'n4', address: 'n4' });
   network.settle();
-  // The joint one arrives everywhere; the answers do not.
+  // The joint configuration reaches every node, but the replies to the leader are lost.
   network.loses = ({ to }) => to === 'n1';
   network.change('n1', { type: 'setVoters', voters: ['n2', 'n3', 'n4'] });
   network.settle();
@@ -642,7 +643,7 @@ test('thesis §4.3: a joint configuration outlives its leader; the next one ends
   t.deepEqual(network.leader?.configuration.voters, ['n2', 'n3', 'n4']);
 });
 
-test('thesis §4.3: a configuration without reason and removed ids, as older releases wrote it, is read', (t) => {
+test('thesis §4.3: a configuration from an older release, without `reason` and `removed`, can be decoded', (t) => {
   const { reason, removed, ...older } = { ...configurationOf(three), reason: 'x', removed: ['n9'] };
   const bytes = new TextEncoder().encode(JSON.stringify(older));
   t.deepEqual(decodeConfiguration(bytes), older);
@@ -651,7 +652,7 @@ test('thesis §4.3: a configuration without reason and removed ids, as older rel
 
 // ── Thesis, chapter 6: clients and reads ──────────────────────────────────────────────────────────
 
-test('thesis §6.2: a leader that hears no majority for a while steps down, so that its clients go elsewhere', (t) => {
+test('thesis §6.2: a leader that loses contact with a majority steps down, so that its clients try another node', (t) => {
   const one = leader();
   one.tick(20);
   t.is(one.raft.role, 'leader');
@@ -661,7 +662,7 @@ test('thesis §6.2: a leader that hears no majority for a while steps down, so t
   t.false(one.raft.readIndex(1), 'nobody is known to ask');
 });
 
-test('thesis §6.4: a read sees what was committed when it came, not what its confirmation waited through', (t) => {
+test('thesis §6.4: a read uses the commit index from when it arrived, not a later one reached during its confirmation', (t) => {
   const one = leader();
   one.do((raft) => t.true(raft.readIndex(1)));
   one.propose('x');
@@ -671,7 +672,7 @@ test('thesis §6.4: a read sees what was committed when it came, not what its co
   t.deepEqual(one.reads, [{ id: 1, index: 1 }]);
 });
 
-test('thesis §6.4: all reads of a turn share one round, and a later round answers for earlier ones', (t) => {
+test('thesis §6.4: all reads of one event-loop turn share a heartbeat round, and a later round confirms earlier reads', (t) => {
   const one = leader();
   const sent = one.do((raft) => {
     for (const id of [1, 2, 3]) raft.readIndex(id);
@@ -685,7 +686,7 @@ test('thesis §6.4: all reads of a turn share one round, and a later round answe
   );
 });
 
-test('thesis §6.4: a lone voter is its own majority, and learners confirm nothing', (t) => {
+test("thesis §6.4: a single voter confirms reads by itself, and learners' replies confirm none", (t) => {
   const alone = leader({ voters: ['n1'], learners: ['n2'] });
   alone.do((raft) => t.true(raft.readIndex(1)));
   t.deepEqual(alone.reads, [{ id: 1, index: 1 }]);
@@ -695,7 +696,7 @@ test('thesis §6.4: a lone voter is its own majority, and learners confirm nothi
   t.deepEqual(one.reads, []);
 });
 
-test('thesis §6.4.1: a lease counts from when the heartbeat was sent, not from when it was answered', (t) => {
+test('thesis §6.4.1: a lease starts when the heartbeat was sent, not when it was acknowledged', (t) => {
   const one = leader({ config: { readMode: 'lease', leaseMs: 100 } });
   const at = (nowMs: number, act: (raft: typeof one.raft) => void): void => {
     one.do((raft) => {

@@ -1,21 +1,21 @@
-/** Tests of traps that are run twice: as they are, and with a planted mistake, which must make them fail. */
+/** Declares trap tests, which run twice: once normally, and once with a planted bug that must make them fail. */
 import test, { type ExecutionContext } from 'ava';
 import type { RaftMutation } from '#src/consensus/raft/raft.ts';
 
 let planted: RaftMutation | undefined;
 
-/** What the cores of the test that runs now are made with. */
+/** Returns the planted bugs with which the current test creates its Raft cores. */
 export function plantedMutations(): RaftMutation[] {
   return planted === undefined ? [] : [planted];
 }
 
-/** Mutations that have a trap. */
+/** The mutations for which a trap test has been declared. */
 export const trapped = new Set<RaftMutation>();
 
 export function trap(name: string, mutation: RaftMutation, body: (t: ExecutionContext) => void): void {
   trapped.add(mutation);
   test(name, body);
-  test(`${name} [fails with ${mutation}]`, async (t) => {
+  test(`${name} [fails with the planted bug ${mutation}]`, async (t) => {
     const attempt = await t.try((inner) => {
       planted = mutation;
       try {

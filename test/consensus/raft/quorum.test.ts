@@ -1,4 +1,4 @@
-/** Quorum arithmetic against a slow, plain reference: every set of voters that could have agreed is tried. */
+/** Checks the quorum arithmetic against a brute-force reference that tries every set of voters. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 
@@ -12,10 +12,10 @@ const someVoters = fc.subarray(ids, { maxLength: VOTERS_MAX });
 const simple = someVoters.map((voters) => configurationOf(voters));
 const joint = fc.tuple(someVoters, someVoters).map(([voters, outgoing]) => configurationOf(voters, [], outgoing));
 const matches = fc.array(fc.nat(6), { minLength: ids.length, maxLength: ids.length });
-/** 0: silent, 1: yes, 2: no. */
+/** Each voter's response: 0 for none, 1 for yes and 2 for no. */
 const answers = fc.array(fc.constantFrom(0, 1, 2), { minLength: ids.length, maxLength: ids.length });
 
-/** All subsets of these that are more than half. */
+/** Returns every subset of the voters that is a majority. */
 function majorities(voters: NodeId[]): NodeId[][] {
   const all = Array.from({ length: 2 ** voters.length }, (_, bits) => voters.filter((_id, i) => (bits >> i) % 2 === 1));
   return all.filter((set) => set.length * 2 > voters.length);
@@ -30,7 +30,7 @@ for (const [name, configurations] of [
   ['majority', simple],
   ['joint', joint],
 ] as const) {
-  test(`${name} commit: the highest index of which a quorum has it`, (t) => {
+  test(`${name} configuration: quorumIndex returns the highest index that a quorum has`, (t) => {
     const property = fc.property(configurations, matches, (configuration, match) => {
       const matchOf = (id: NodeId): number => match[ids.indexOf(id)] ?? 0;
       let slow = 0;
@@ -41,7 +41,7 @@ for (const [name, configurations] of [
     t.notThrows(() => fc.assert(property, { numRuns: runs(500) }));
   });
 
-  test(`${name} vote: won with a quorum, lost when the silent ones cannot make one any more`, (t) => {
+  test(`${name} configuration: a vote is won with a quorum, and lost when the remaining voters cannot form one`, (t) => {
     const property = fc.property(configurations, answers, (configuration, answer) => {
       const said = (id: NodeId, what: number): boolean => answer[ids.indexOf(id)] === what;
       const won = hasQuorum(configuration, (id) => said(id, 1));
@@ -56,7 +56,7 @@ for (const [name, configurations] of [
   });
 }
 
-test('a change: any quorum before it meets any quorum after it, by one of the halves', (t) => {
+test('every quorum before a configuration change intersects every quorum after it, in one half of the joint configuration', (t) => {
   const wanted = fc.record({
     type: fc.constantFrom('addLearner', 'promote', 'demote', 'remove', 'setAddress'),
     id: fc.constantFrom(...ids),
@@ -69,7 +69,7 @@ test('a change: any quorum before it meets any quorum after it, by one of the ha
     try {
       next = nextConfiguration(before, change as ConfigurationChange);
     } catch {
-      return true; // refused, which is always safe
+      return true; // The change was rejected, which is always safe.
     }
     const meets = (a: NodeId[], b: NodeId[]): boolean =>
       majorities(a).every((one) => majorities(b).every((two) => one.some((id) => two.includes(id))));

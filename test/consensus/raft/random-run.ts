@@ -1,4 +1,7 @@
-/** A run of random steps from one seed: faults first, then everything heals and the cluster must go on. */
+/**
+ * A randomized Raft run from one seed. It injects faults first, then heals everything, and the cluster must make
+ * progress.
+ */
 import { decodeConfiguration, membersOf } from '#src/consensus/raft/configuration.ts';
 import type { Raft, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { Configuration, ConfigurationChange, NodeId, Role } from '#src/consensus/raft/types.ts';
@@ -6,32 +9,38 @@ import { isFault } from '#src/base/fault.ts';
 import type { Member } from './member.ts';
 import { Network } from './network.ts';
 
-/** Ticks after which a healed cluster must have converged: a few elections and a snapshot for each. */
+/** The ticks within which a healed cluster must converge: enough for a few elections and a snapshot for each member. */
 const CONVERGE_TICKS = 400;
 
 export interface RunOptions {
   seed: number;
   steps: number;
   mutations?: RaftMutation[];
-  /** Damaged disks may also show a log that had been cut. */
+  /** If set, a damaged disk may also revert to its log from before a truncation. */
   formerLogs?: boolean;
-  /** Any number of disks lose entries at any time. The cluster may then stand still for ever, and forgets nothing. */
+  /**
+   * If set, any number of disks may lose entries at any time. The cluster may then stall forever, but must not forget a
+   * committed entry.
+   */
   reckless?: boolean;
-  /** Single links between two members are cut and mended all the time, and leaders write whatever they reach: logs are cut again and again. */
+  /**
+   * If set, single links are constantly cut and restored, and leaders keep writing to the members they reach, so logs
+   * are truncated repeatedly.
+   */
   torn?: boolean;
 }
 
-/** What happened, for coverage. */
+/** Counts of the situations that a run reached, for coverage. */
 export type Marks = Map<string, number>;
 
-/** Throws what went wrong, with the seed. */
+/** Performs one run, and throws any violation together with the seed. */
 export function randomRun(
   { seed, steps, mutations = [], formerLogs = false, reckless = false, torn = false }: RunOptions,
   marks: Marks = new Map(),
 ): Network {
   const size = torn ? 5 : ([1, 2, 3, 3, 3, 5][seed % 6] ?? 3);
   const voters = Array.from({ length: size }, (_, i) => `n${i + 1}`);
-  // Small bounds, so that short runs meet them.
+  // The limits are small, so that short runs reach them.
   const electionTimeoutTicks = 3 + (seed % 7);
   const lease = seed % 5 === 0;
   const config = {
@@ -64,7 +73,7 @@ class RandomRun {
   readonly #rates: { name: string; weight: number; act: () => void }[];
   readonly #seen = new Map<NodeId, { raft: Raft; role: Role; firstIndex: number; lastIndex: number; joint: boolean }>();
   #proposals = 0;
-  /** Of nodes not yet members. Ids are never used twice. */
+  /** The ids of nodes that are not yet members. An id is never used twice. */
   #spare = ['s1', 's2', 's3', 's4'];
 
   constructor(
@@ -84,7 +93,7 @@ class RandomRun {
       { name: 'deliver', weight: 40, act: () => this.#deliver(false) },
       { name: 'sync', weight: 25, act: () => void this.#some().sync() },
       { name: 'apply', weight: 12, act: () => void this.#some().apply(1 + prng.below(4)) },
-      // Leases rest on clocks that run alike; all else has to stand any clock.
+      // Leases rely on clocks that run at the same rate. Without leases, Raft must tolerate any clock.
       lease
         ? { name: 'tick all', weight: 6 + prng.below(10), act: () => network.tickAll() }
         : { name: 'tick', weight: 14 + prng.below(30), act: () => network.tick(this.#some().id) },
@@ -127,7 +136,10 @@ class RandomRun {
     this.#observe();
   }
 
-  /** Everybody is back and nothing is lost any more: one leader, and all members have the same. */
+  /**
+   * Restarts all nodes and stops losing messages. The cluster must then reach one leader and identical state on all
+   * members.
+   */
   converge(): void {
     const network = this.#network;
     network.heal();
@@ -150,7 +162,7 @@ class RandomRun {
     if (new Set(states).size !== 1) throw new Error('the members applied different entries');
   }
 
-  /** What the steps brought about. */
+  /** Records coverage marks for the state that the steps have produced. */
   #observe(): void {
     for (const { id, raft } of this.#network.members.values()) {
       if (!raft) continue;
@@ -177,7 +189,7 @@ class RandomRun {
     return this.#network.member(ids[this.#network.prng.below(ids.length)] ?? '');
   }
 
-  /** Mostly in order, as a connection would; any order at times. */
+  /** Delivers one message, usually in order as a connection would, and sometimes out of order. */
   #deliver(repeated: boolean): void {
     const { bag, prng } = this.#network;
     if (bag.length === 0) return;
@@ -198,14 +210,14 @@ class RandomRun {
     if (!this.#network.propose(leader.id, `p${this.#proposals}${'.'.repeat(prng.below(30))}`)) this.#mark('refused');
   }
 
-  /** Mostly the real one; also one that does not know yet that it is deposed. */
+  /** Returns a node that believes it is the leader: usually the real one, and sometimes a deposed one. */
   #someLeader(): Raft | undefined {
     const { members, prng } = this.#network;
     const leaders = [...members.values()].flatMap(({ raft }) => (raft?.role === 'leader' ? raft : []));
     return leaders[prng.below(Math.max(1, leaders.length))];
   }
 
-  /** The leader is cut off and goes on alone; the others believe that it is gone. */
+  /** Isolates the leader, which keeps running alone while the others consider it gone. */
   #depose(): void {
     const network = this.#network;
     const { leader } = network;
@@ -219,7 +231,7 @@ class RandomRun {
     if (member.up) this.#network.crash(member.id, this.#network.prng.below(member.writes.length + 1));
   }
 
-  /** At most a minority has damaged disks at a time: two copies of everything acknowledged are enough, none is not. */
+  /** Damages a disk. At most a minority is damaged at a time, so that every acknowledged entry keeps a copy. */
   #damage(): void {
     const { prng } = this.#network;
     if (!this.#reckless && !this.#mayDamage()) return;
@@ -237,13 +249,16 @@ class RandomRun {
     const damaged = this.#damaged();
     const configurations = [...members.values()].flatMap(configurationsOf);
     const smallest = Math.min(...configurations.flatMap(voterCounts));
-    // A change that only some know of may leave a damaged one without the others that it needs.
+    // A configuration change that only some members know of could leave a damaged member without the peers it needs.
     const changing =
       new Set(configurations.map(({ voters, votersOutgoing }) => `${voters.join()}/${votersOutgoing.join()}`)).size > 1;
     return !changing && 2 * (damaged.length + 1) < smallest;
   }
 
-  /** Also one that is refilled and has not taken back its note: it would be impaired again after a restart. */
+  /**
+   * Returns the damaged members. A repaired member counts until it clears its damage marker, because a restart would
+   * make it impaired again.
+   */
   #damaged(): unknown[] {
     return [...this.#network.members.values()].filter((one) => one.disk.repairTo > 0);
   }
@@ -282,7 +297,7 @@ class RandomRun {
 
   #change(): void {
     const leader = this.#someLeader();
-    // Fewer voters may leave a damaged one without the others that it needs.
+    // Removing voters could leave a damaged member without the peers it needs.
     if (!leader || (!this.#reckless && this.#damaged().length > 0)) return;
     const change = this.#anyChange(leader.configuration.learners.length > 0);
     try {

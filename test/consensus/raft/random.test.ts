@@ -1,7 +1,7 @@
 /**
- * Random runs: crashes, losses, disorder, repeats, partitions, changes of members, compaction and snapshots,
- * checked after every step; then everything heals, and the cluster must go on. And the mutations: a checker
- * that does not find a planted mistake proves nothing.
+ * Randomized Raft runs with crashes, lost, reordered and duplicated messages, partitions, membership changes,
+ * compaction and snapshots. Invariants are checked after every step. Everything then heals, and the cluster must make
+ * progress. Runs with planted bugs (mutations) show that the checks can find them.
  */
 import test from 'ava';
 
@@ -16,10 +16,10 @@ import { randomRun } from './random-run.ts';
 const RUNS = isLong ? 200 : 8;
 const STEPS = 2500;
 const RECKLESS_STEPS = 1500;
-/** A mutation that random runs find is found within this many. */
+/** The number of seeds within which random runs must find a planted bug. */
 const MUTANT_SEEDS = 20;
 
-/** What many runs together must have brought about, or they test less than they claim. */
+/** The situations that the runs together must reach. Otherwise they test less than they claim. */
 const WANTED_MARKS = [
   'elected',
   'elected in a joint one',
@@ -36,7 +36,7 @@ const WANTED_MARKS = [
   'remove the leader',
 ];
 
-/** Met a few times in a thousand runs; the tests of ./traps.test.ts bring them about. */
+/** Situations that occur only a few times in a thousand runs. The tests in ./traps.test.ts provoke them directly. */
 const RARE_MARKS = [
   'raft: write overtaken by a cut',
   'raft: snapshot offered but superseded',
@@ -44,14 +44,14 @@ const RARE_MARKS = [
   'raft: answer to a read of an earlier life ignored',
   'raft: leader forgot what a damaged member had',
   'raft: member learned that its disk had lost entries',
-  // The disks of these runs say what they lost; test/consensus/replica/doubt.test.ts has some that do not.
+  // The disks in these runs report what they lost. test/consensus/replica/doubt.test.ts covers disks that do not.
   'raft: no vote for a log that ends before a write that was cut off',
   'raft: doubt about the last write lowered to the longest log',
   'raft: doubt about the last write settled by the others',
   'raft: doubt about the last write given up, since a voter stays away',
 ];
 
-test('random runs keep all invariants, and converge when they heal', (t) => {
+test('random Raft runs keep all invariants, and converge after the faults heal', (t) => {
   const marks = new Map<string, number>();
   for (let seed = 0; seed < RUNS; seed += 1) randomRun({ seed, steps: STEPS, formerLogs: seed % 2 === 1 }, marks);
   t.log([...marks].map(([name, count]) => `${name} ${count}`).join(', '));
@@ -68,7 +68,7 @@ test('random runs keep all invariants, and converge when they heal', (t) => {
   return undefined;
 });
 
-test('however many disks lose entries: the cluster may stand still, and never forgets what was committed', (t) => {
+test('however many disks lose entries, the Raft cluster may stall but never forgets a committed entry', (t) => {
   const marks = new Map<string, number>();
   for (let seed = 0; seed < RUNS; seed += 1)
     randomRun({ seed, steps: RECKLESS_STEPS, formerLogs: seed % 2 === 1, reckless: true }, marks);
@@ -76,14 +76,14 @@ test('however many disks lose entries: the cluster may stand still, and never fo
   t.true((marks.get('raft: vote of a damaged member for a log that has what it lost') ?? 0) > RUNS / 8);
 });
 
-test('links that tear one by one force members to cut their logs, also for those of voters', (t) => {
+test('random runs with single links failing keep all invariants while candidates receive missing entries from voters', (t) => {
   const marks = new Map<string, number>();
   for (let seed = 0; seed < RUNS; seed += 1) randomRun({ seed, steps: STEPS, torn: true }, marks);
   t.true((marks.get('raft: candidate was sent the entries that it lacked') ?? 0) > RUNS);
   if (isLong) t.true((marks.get('raft: candidate cut entries for those of a voter') ?? 0) > 0);
 });
 
-test('a seed is a run: twice the same', (t) => {
+test('two random Raft runs with the same seed apply the same entries', (t) => {
   const one = randomRun({ seed: 8, steps: STEPS });
   const two = randomRun({ seed: 8, steps: STEPS });
   t.true(one.checks.truth.size > 3);
@@ -111,15 +111,15 @@ test("mutation 'vote-not-durable' is found when the voter crashes between two ca
   t.throws(() => crashedVoter(['vote-not-durable']), { message: /n3 voted for n1 and for n2 in term 2/ });
 });
 
-test("mutation 'leads-before-own-vote' is found when an heir crashes and is asked once more", (t) => {
+test("mutation 'leads-before-own-vote' is found when a transferee crashes and is told to start an election again", (t) => {
   t.notThrows(() => crashedHeir([]));
   t.throws(() => crashedHeir(['leads-before-own-vote']), { message: /State Machine Safety: entry 4/ });
 });
 
-/** Raft §5.4.2, figure 8, with the terms that elections here have. */
+/** Runs the scenario of Raft §5.4.2, figure 8, with the term numbers that elections here produce. */
 function figureEight(mutations: RaftMutation[]): void {
   const voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
-  // Entries longer than this travel alone, so that the old one arrives without the new one.
+  // Entries larger than this are sent one per message, so that the old entry arrives without the new one.
   const network = new Network({ voters, config: { appendBytesMax: 1 }, mutations });
   network.elect('n1');
   // (a) n1 leads and reaches only n2 with entry 3.
@@ -143,7 +143,7 @@ function figureEight(mutations: RaftMutation[]): void {
   network.run(3);
   network.crash('n1');
   network.heal();
-  // (d) n5 leads and overwrites it.
+  // (d) n5 leads and overwrites entry 3.
   network.restart('n5');
   network.elect('n5');
   network.run(3);
@@ -153,7 +153,7 @@ function isAppendFrom(envelope: Envelope, from: NodeId): boolean {
   return envelope.from === from && envelope.kind === 'message' && envelope.message.type === 'append';
 }
 
-/** n1 and n2 stand in the same term; n3 crashes after it has heard of the first. */
+/** Runs a scenario in which n1 and n2 are candidates in the same term, and n3 crashes after the first vote request. */
 function crashedVoter(mutations: RaftMutation[]): void {
   const network = new Network({ voters: ['n1', 'n2', 'n3'], mutations });
   const pass = (from: NodeId, to: NodeId): void => {
@@ -174,7 +174,10 @@ function crashedVoter(mutations: RaftMutation[]): void {
   network.run(30);
 }
 
-/** n2 is to take over, has all votes before its own is on disk, and forgets in a crash that it stood. */
+/**
+ * Runs a scenario in which the transferee n2 gets all other votes before its own is on disk, and then forgets its
+ * candidacy in a crash.
+ */
 function crashedHeir(mutations: RaftMutation[]): void {
   const network = new Network({ voters: ['n1', 'n2', 'n3'], mutations });
   const pass = (from: NodeId, to: NodeId): void => {
@@ -191,7 +194,7 @@ function crashedHeir(mutations: RaftMutation[]): void {
     pass('n2', voter);
     pass(voter, 'n2');
   }
-  // The empty entry of the term first, and then this one.
+  // The term's no-op entry is sent first, and then this one.
   network.propose('n2', 'one');
   pass('n2', 'n3');
   pass('n3', 'n2');

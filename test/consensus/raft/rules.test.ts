@@ -1,4 +1,6 @@
-/** Rules that somebody wrote for an experiment: what each may answer, and what is said when it answers something else. */
+/**
+ * Tests user-written Raft rules for experiments: which values each rule may return, and the error for any other value.
+ */
 import test from 'ava';
 import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import { TODAYS_RULES, type Member, type RaftRules } from '#src/consensus/raft/rules.ts';
@@ -9,7 +11,7 @@ const member = { id: 'n3' } as Member;
 const waiting = { count: 1, ticks: 0 };
 const candidate = { id: 'n2', term: 2, lastLogIndex: 0, lastLogTerm: 0, preVote: false };
 
-/** What the rule ends with when it gives this. */
+/** Calls a checked rule that returns `given`, and returns the result. */
 function ask(name: keyof RaftRules, given: unknown): unknown {
   const rules = checkedRules({ [name]: () => given });
   return (rules[name] as (...all: unknown[]) => unknown)(member, name === 'favours' ? candidate : waiting);
@@ -29,7 +31,7 @@ const WRONG: [unknown, string][] = [
   [() => 1, 'a function'],
 ];
 for (const name of Object.keys(TODAYS_RULES) as (keyof RaftRules)[])
-  test(`the rule ${name} is told with its member and what it gave`, (t) => {
+  test(`an invalid result of the Raft rule ${name} fails with RAFT_RULE, naming the member and the value`, (t) => {
     const values = name === 'lostLinkWait' ? WRONG : [...WRONG, [undefined, 'undefined'] as const];
     for (const [value, words] of values) {
       const error = t.throws(() => ask(name, value));
@@ -38,7 +40,7 @@ for (const name of Object.keys(TODAYS_RULES) as (keyof RaftRules)[])
     }
   });
 
-test('what a rule may give stays as it is', (t) => {
+test('checkedRules passes valid rule results through unchanged', (t) => {
   t.is(ask('electionWait', 0), 0);
   t.is(ask('electionWait', 2.5), 2.5);
   t.is(ask('lostLinkWait', undefined), undefined);
@@ -46,7 +48,7 @@ test('what a rule may give stays as it is', (t) => {
   t.is(ask('reads', 'wait'), 'wait');
 });
 
-test('a core goes by checked rules, which know each other as `this`', (t) => {
+test("a Raft core checks its rules' results, and rules can call each other through `this`", (t) => {
   const rules = {
     lostLinkWait: () => 7,
     electionWait(): number {

@@ -1,4 +1,7 @@
-/** The traps of docs/developers/raft-traps.md that concern the core, by their numbers, and what was found while testing. */
+/**
+ * Tests the pitfalls in docs/developers/raft-traps.md that concern the Raft core, by their numbers, and further bugs
+ * that testing found.
+ */
 import test from 'ava';
 
 import { RAFT_MUTATIONS, type RaftConfig } from '#src/consensus/raft/raft.ts';
@@ -14,7 +17,10 @@ function snapshotAt(index: number, term: number, configuration = configurationOf
   return { index, term, configuration, configurationIndex: 0 };
 }
 
-/** A leader whose n3 needs what is compacted away; the first snapshot for it is asked for. */
+/**
+ * Creates a leader whose follower n3 needs entries that were compacted, so that a first snapshot for it has been
+ * requested.
+ */
 function leaderWithSlowMember(): Core {
   const one = core({ snapshot: snapshotAt(5, 1), entries: [], term: 1 });
   one.lead('n2');
@@ -28,14 +34,14 @@ function change(one: Core, wanted: ConfigurationChange): string {
   return proposal.accepted ? 'accepted' : proposal.reason;
 }
 
-test('a leader that announces a rest without end is missed when it is gone', (t) => {
+test('a follower still times out if its leader announced an unbounded idle period (restTicks) and then disappears', (t) => {
   const follower = core({ term: 1 });
   follower.deliver('n2', heartbeat({ term: 1, restTicks: 2 ** 40 }));
   for (let ticks = 0; ticks < 3 * follower.raft.electionTicks; ticks += 1) follower.tick();
   t.not(follower.raft.role, 'follower');
 });
 
-test('a lone voter has no leader to wait for; one of two has', (t) => {
+test('with leases, a single voter becomes leader at once, and one of two voters waits', (t) => {
   const config = { readMode: 'lease', leaseMs: 100 } as const;
   const alone = core({ voters: ['n1'], term: 1, config });
   alone.tick();
@@ -47,7 +53,7 @@ test('a lone voter has no leader to wait for; one of two has', (t) => {
 
 // ── 1-3: what is promised is on disk ──────────────────────────────────────────────────────────────
 
-trap('A3.1: a vote leaves when it is on disk, not before', 'vote-not-durable', (t) => {
+trap('A3.1: a vote is sent only after it is on disk', 'vote-not-durable', (t) => {
   const voter = core({ term: 3 });
   voter.syncs = false;
   t.deepEqual(voter.deliver('n2', vote({ term: 4 })), []);
@@ -64,7 +70,7 @@ trap('A3.1: entries are acknowledged when they are on disk, and in the order of 
   t.like(only(follower.sync(1), 'appendReply'), [{ index: 2, rejected: false }]);
 });
 
-test('A3.1: a repeated message is not acknowledged before the first one is on disk', (t) => {
+test('A3.1: a duplicated append is not acknowledged before the original is on disk', (t) => {
   const follower = core({ term: 1 });
   follower.syncs = false;
   const message = append({ entries: [entry(1, 1)] });
@@ -74,7 +80,7 @@ test('A3.1: a repeated message is not acknowledged before the first one is on di
   t.is(only(follower.sync(1), 'appendReply').length, 1);
 });
 
-test("A3.1: a candidate's own vote counts when it is on disk", (t) => {
+test("A3.1: a candidate's own vote counts only once it is on disk", (t) => {
   const only1 = core({ voters: ['n1'] });
   only1.syncs = false;
   only1.timeOut();
@@ -83,22 +89,26 @@ test("A3.1: a candidate's own vote counts when it is on disk", (t) => {
   t.is(only1.raft.role, 'leader');
 });
 
-trap('A3.1: who has the votes of all others leads when its own is on disk', 'leads-before-own-vote', (t) => {
-  const candidate = core({ voters: ['n1', 'n2', 'n3'] });
-  candidate.syncs = false;
-  // They write their votes while it writes its own.
-  const asked = candidate.campaign('n2');
-  t.like(only(asked, 'vote'), [
-    { to: 'n2', term: 1 },
-    { to: 'n3', term: 1 },
-  ]);
-  for (const voter of ['n2', 'n3']) candidate.deliver(voter, candidate.vote(true));
-  t.is(candidate.raft.role, 'candidate');
-  candidate.sync();
-  t.is(candidate.raft.role, 'leader');
-});
+trap(
+  'A3.1: a candidate with all other votes becomes leader only once its own vote is on disk',
+  'leads-before-own-vote',
+  (t) => {
+    const candidate = core({ voters: ['n1', 'n2', 'n3'] });
+    candidate.syncs = false;
+    // Vote requests go out at once, so that the voters write their votes while the candidate writes its own.
+    const asked = candidate.campaign('n2');
+    t.like(only(asked, 'vote'), [
+      { to: 'n2', term: 1 },
+      { to: 'n3', term: 1 },
+    ]);
+    for (const voter of ['n2', 'n3']) candidate.deliver(voter, candidate.vote(true));
+    t.is(candidate.raft.role, 'candidate');
+    candidate.sync();
+    t.is(candidate.raft.role, 'leader');
+  },
+);
 
-test('A3.1: no vote is asked for with entries that are not on disk', (t) => {
+test('A3.1: a node does not request votes while its last entries are not on disk', (t) => {
   const follower = core({ term: 1 });
   follower.syncs = false;
   follower.deliver('n2', append({ entries: [entry(1, 1)] }));
@@ -106,7 +116,7 @@ test('A3.1: no vote is asked for with entries that are not on disk', (t) => {
   t.is(only(follower.sync(), 'vote').length, 2);
 });
 
-test('A3.1: while a disk hangs nobody is asked for a vote a second time', (t) => {
+test('A3.1: a candidate whose disk hangs does not send vote requests a second time', (t) => {
   const candidate = core({ voters: ['n1', 'n2', 'n3'] });
   candidate.syncs = false;
   t.is(only(candidate.campaign('n2'), 'vote').length, 2);
@@ -114,7 +124,7 @@ test('A3.1: while a disk hangs nobody is asked for a vote a second time', (t) =>
   t.is(candidate.raft.role, 'preCandidate');
 });
 
-test('A3.1: a vote of an earlier term on disk is no vote of this one', (t) => {
+test("A3.1: the sync of a vote from an earlier term does not count as the candidate's vote in the current term", (t) => {
   const candidate = core({ voters: ['n1', 'n2', 'n3'] });
   candidate.syncs = false;
   candidate.campaign('n2');
@@ -128,16 +138,20 @@ test('A3.1: a vote of an earlier term on disk is no vote of this one', (t) => {
   t.is(candidate.raft.role, 'leader');
 });
 
-trap('A3.2: entries of an older term do not commit by counting', 'commit-old-term-by-counting', (t) => {
-  const one = core({ logTerms: [1, 1] });
-  one.lead('n2');
-  one.deliver('n2', one.accept(2));
-  t.is(one.raft.commitIndex, 0);
-  one.deliver('n2', one.accept(3));
-  t.is(one.raft.commitIndex, 3);
-});
+trap(
+  'A3.2: a leader does not commit entries of an older term by counting replicas',
+  'commit-old-term-by-counting',
+  (t) => {
+    const one = core({ logTerms: [1, 1] });
+    one.lead('n2');
+    one.deliver('n2', one.accept(2));
+    t.is(one.raft.commitIndex, 0);
+    one.deliver('n2', one.accept(3));
+    t.is(one.raft.commitIndex, 3);
+  },
+);
 
-trap('A3.3: a leader counts its own copy only after its sync', 'leader-counts-unsynced', (t) => {
+trap('A3.3: a leader counts its own log towards the quorum only after it is synced', 'leader-counts-unsynced', (t) => {
   const alone = leader({ voters: ['n1'] });
   alone.syncs = false;
   alone.propose('x');
@@ -166,7 +180,7 @@ trap('A3.3: a leader counts its own copy only after its sync', 'leader-counts-un
 
 // ── 4-5: reads ────────────────────────────────────────────────────────────────────────────────────
 
-trap('A3.4: a read waits until an entry of the term is committed', 'read-before-noop', (t) => {
+trap('A3.4: a read waits until the leader has committed an entry of its own term', 'read-before-noop', (t) => {
   const one = core({ logTerms: [1] });
   one.lead('n2');
   one.do((raft) => t.true(raft.readIndex(7)));
@@ -178,7 +192,7 @@ trap('A3.4: a read waits until an entry of the term is committed', 'read-before-
   t.deepEqual(one.reads, [{ id: 7, index: 2 }]);
 });
 
-test('A3.5: an answer of an older term confirms no read', (t) => {
+test('A3.5: a heartbeat reply from an older term confirms no read', (t) => {
   const one = leader();
   one.do((raft) => raft.readIndex(1));
   one.do((raft) => raft.stepDown());
@@ -192,7 +206,7 @@ test('A3.5: an answer of an older term confirms no read', (t) => {
   t.deepEqual(one.reads, [{ id: 2, index: 2 }], 'and what was asked in the old term is not answered');
 });
 
-test('A3.5: a follower does not take an answer of an older term', (t) => {
+test('A3.5: a follower ignores a ReadIndex reply from an older term', (t) => {
   const follower = core({ term: 4, logTerms: [4] });
   follower.deliver('n2', heartbeat({ term: 4 }));
   t.like(
@@ -208,7 +222,7 @@ test('A3.5: a follower does not take an answer of an older term', (t) => {
 });
 
 trap(
-  'A3.5: an answer to a read of the process before a restart is not taken for one of this',
+  'A3.5: a ReadIndex reply meant for the process before a restart is not used for a new read',
   'read-answer-of-old-life',
   (t) => {
     const ask = (randomBelow: () => number): { one: Core; id: number } => {
@@ -230,7 +244,7 @@ trap(
 );
 
 trap(
-  'reads: a leader cut off from the majority confirms none; a follower reads through the leader',
+  'reads: a leader cut off from the majority confirms no read, and a follower reads through the leader',
   'read-without-quorum',
   (t) => {
     const network = new Network({ voters: three });
@@ -249,7 +263,7 @@ trap(
   },
 );
 
-test('reads: a lost round is confirmed by a later heartbeat', (t) => {
+test('reads: a read whose heartbeat round was lost is confirmed by a later heartbeat', (t) => {
   const one = leader();
   one.do((raft) => raft.readIndex(1));
   const [again] = only(one.tick(), 'heartbeat');
@@ -258,14 +272,14 @@ test('reads: a lost round is confirmed by a later heartbeat', (t) => {
   t.deepEqual(one.reads, [{ id: 1, index: 1 }]);
 });
 
-test('reads: those that wait for an answer are bounded', (t) => {
+test('reads: a leader queues at most 10,000 unconfirmed reads', (t) => {
   const one = leader();
   for (let id = 0; id < 15_000; id += 1) one.do((raft) => raft.readIndex(id));
   one.deliver('n2', { type: 'heartbeatReply', term: 1, context: 20_000 });
   t.is(one.reads.length, 10_000);
 });
 
-test('reads: in a joint configuration both majorities confirm', (t) => {
+test('reads: in a joint configuration a read needs confirmation from both majorities', (t) => {
   const one = leader({ voters: ['n1', 'n2'], learners: ['n3'] });
   change(one, { type: 'promote', id: 'n3' });
   one.take();
@@ -278,16 +292,20 @@ test('reads: in a joint configuration both majorities confirm', (t) => {
 
 // ── 7-9: changes of members ───────────────────────────────────────────────────────────────────────
 
-trap('A3.7: no change before an entry of the term is committed, and one at a time', 'change-before-commit', (t) => {
-  const one = core({ logTerms: [1] });
-  one.lead('n2');
-  t.is(change(one, { type: 'addLearner', id: 'n4', address: 'n4' }), 'termNotCommitted');
-  one.deliver('n2', one.accept(2));
-  t.is(change(one, { type: 'addLearner', id: 'n4', address: 'n4' }), 'accepted');
-  t.is(change(one, { type: 'remove', id: 'n3' }), 'changeInFlight');
-});
+trap(
+  'A3.7: a leader accepts one configuration change at a time, and only after committing an entry of its term',
+  'change-before-commit',
+  (t) => {
+    const one = core({ logTerms: [1] });
+    one.lead('n2');
+    t.is(change(one, { type: 'addLearner', id: 'n4', address: 'n4' }), 'termNotCommitted');
+    one.deliver('n2', one.accept(2));
+    t.is(change(one, { type: 'addLearner', id: 'n4', address: 'n4' }), 'accepted');
+    t.is(change(one, { type: 'remove', id: 'n3' }), 'changeInFlight');
+  },
+);
 
-test('A3.7: of two leaders with changes of their own one wins, and the other change is undone (Ongaro 2015)', (t) => {
+test('A3.7: when two leaders propose different configuration changes, one wins and the other is undone (Ongaro 2015)', (t) => {
   const network = new Network({ voters: ['n1', 'n2', 'n3', 'n4'] });
   network.elect('n1');
   network.isolate('n1');
@@ -297,7 +315,7 @@ test('A3.7: of two leaders with changes of their own one wins, and the other cha
   t.true(network.change('n2', { type: 'remove', id: 'n1' }));
   network.run(5);
   network.heal();
-  // What n1 and n3 had together would have been a majority of the change of n1.
+  // n1 and n3 together would be a majority under the configuration that n1 proposed.
   network.isolate('n2', 'n4');
   network.run(60);
   network.heal();
@@ -310,7 +328,7 @@ test('A3.7: of two leaders with changes of their own one wins, and the other cha
 });
 
 trap(
-  'A3.8: a configuration is in force when it is appended, and undone when it is cut',
+  'A3.8: a configuration takes effect when it is appended, and is rolled back when its entry is truncated',
   'configuration-not-rolled-back',
   (t) => {
     const follower = core({ term: 1, logTerms: [1] });
@@ -330,7 +348,7 @@ trap(
   },
 );
 
-test('A3.8: a restarted node goes on with the newest configuration in its log', (t) => {
+test('A3.8: a restarted node uses the newest configuration in its log', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.isolate('n1');
@@ -345,7 +363,7 @@ test('A3.8: a restarted node goes on with the newest configuration in its log', 
 });
 
 trap(
-  'A3.9: a leader that removes itself does not count itself, finishes the change, and hands over',
+  'A3.9: a leader that removes itself does not count itself, finishes the change, and transfers leadership',
   'removed-leader-stays',
   (t) => {
     const one = leader();
@@ -372,7 +390,7 @@ trap(
   },
 );
 
-test('A3.9: a leader that removed itself and hears nobody steps down', (t) => {
+test('A3.9: a leader that removed itself and gets no replies steps down', (t) => {
   const one = leader();
   change(one, { type: 'remove', id: 'n1' });
   one.take();
@@ -382,11 +400,11 @@ test('A3.9: a leader that removed itself and hears nobody steps down', (t) => {
   t.is(one.raft.role, 'follower');
 });
 
-test('A3.9: a removed leader that alone has the end of the change can come back (thesis §4.2.2)', (t) => {
+test('A3.9: a removed leader that is the only one with the final configuration can be re-elected to finish the change (thesis §4.2.2)', (t) => {
   const network = new Network({ voters: ['n1', 'n2'] });
   network.elect('n2');
   network.change('n2', { type: 'remove', id: 'n2' });
-  // n1 gets the joint configuration, not the one that ends it.
+  // n1 receives the joint configuration, but not the final one.
   network.loses = ({ kind, ...rest }) =>
     kind === 'message' && 'message' in rest && rest.message.type === 'append' && network.raft('n2').log.lastIndex > 3;
   network.settle();
@@ -398,7 +416,7 @@ test('A3.9: a removed leader that alone has the end of the change can come back 
   t.true(network.run(100, () => network.leader?.id === 'n1' && network.leader.commitIndex > 4));
 });
 
-test('A3.9: removing a member commits what waited for it', (t) => {
+test('A3.9: after a dead voter is removed, entries commit with a majority of the smaller configuration', (t) => {
   const network = new Network({ voters: ['n1', 'n2', 'n3', 'n4'] });
   network.elect('n1');
   network.crash('n4');
@@ -426,7 +444,7 @@ test('joint consensus: a change that its leader did not finish is finished by th
   t.deepEqual(network.raft('n4').configuration, configurationOf(['n1', 'n2', 'n3', 'n4']));
 });
 
-test('bad changes are refused and say why', (t) => {
+test('an invalid configuration change is rejected with RAFT_BAD_CHANGE and the reason', (t) => {
   const one = leader({ voters: ['n1'], learners: ['n2'] });
   for (const [wanted, message] of [
     [{ type: 'remove', id: 'n1' }, /last voter/],
@@ -444,7 +462,7 @@ test('bad changes are refused and say why', (t) => {
 
 // ── 10-11: who may disturb, who must vote ─────────────────────────────────────────────────────────
 
-trap('A3.10: a pre-candidate does not raise its term, nor that of others', 'pre-vote-raises-term', (t) => {
+trap('A3.10: a pre-candidate raises neither its own term nor that of the voters', 'pre-vote-raises-term', (t) => {
   const candidate = core({ term: 3 });
   const asked = only(candidate.timeOut(), 'vote');
   t.like(asked, [
@@ -471,16 +489,20 @@ test('A3.10: a node that comes back from a partition does not depose the leader'
   t.is(network.raft('n3').currentTerm, term);
 });
 
-trap('A3.10: votes are refused while a leader is heard, but for a transfer', 'vote-under-live-leader', (t) => {
-  const voter = core({ term: 3 });
-  voter.deliver('n2', heartbeat({ term: 3 }));
-  t.deepEqual(voter.deliver('n3', vote({ term: 9 })), []);
-  t.deepEqual(voter.deliver('n3', vote({ term: 4, preVote: true })), []);
-  t.is(voter.raft.currentTerm, 3);
-  t.like(only(voter.deliver('n3', vote({ term: 4, transfer: true })), 'voteReply'), [{ granted: true }]);
-});
+trap(
+  'A3.10: a voter that has a live leader ignores vote requests, except for a leadership transfer',
+  'vote-under-live-leader',
+  (t) => {
+    const voter = core({ term: 3 });
+    voter.deliver('n2', heartbeat({ term: 3 }));
+    t.deepEqual(voter.deliver('n3', vote({ term: 9 })), []);
+    t.deepEqual(voter.deliver('n3', vote({ term: 4, preVote: true })), []);
+    t.is(voter.raft.currentTerm, 3);
+    t.like(only(voter.deliver('n3', vote({ term: 4, transfer: true })), 'voteReply'), [{ granted: true }]);
+  },
+);
 
-test('A3.10: a removed node that was not told disturbs nobody', (t) => {
+test('A3.10: a node that does not know it was removed does not disrupt the leader', (t) => {
   const network = new Network({ voters: ['n1', 'n2', 'n3', 'n4'] });
   network.elect('n1');
   network.isolate('n4');
@@ -500,7 +522,7 @@ for (const [name, cuts] of [
   ['one follower does not hear the leader', ['n1>n2']],
   ['only one link is left in each direction', ['n1>n2', 'n2>n3', 'n3>n1']],
 ] as [string, string[]][]) {
-  test(`A3.10: a one-way partition ends in a leader that commits: ${name}`, (t) => {
+  test(`A3.10: after a one-way partition the cluster has a leader that commits: ${name}`, (t) => {
     const network = new Network({ voters: three });
     network.elect('n1');
     const { currentTerm } = network.raft('n1');
@@ -508,7 +530,7 @@ for (const [name, cuts] of [
     network.run(200);
     const { leader: now } = network;
     if (cuts.length === 3) {
-      // Nobody hears two others and is heard by them: no leader can be; but the terms do not run away.
+      // No two nodes can exchange messages in both directions, so no leader is possible until the network heals.
       for (const id of three) t.is(network.raft(id).currentTerm, currentTerm);
       network.heal();
       network.run(60);
@@ -518,7 +540,7 @@ for (const [name, cuts] of [
   });
 }
 
-test('A3.10: a voter with a higher term and a shorter log is let back in', (t) => {
+test('A3.10: a voter with a higher term and a shorter log can rejoin and catch up', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.isolate('n3');
@@ -531,20 +553,24 @@ test('A3.10: a voter with a higher term and a shorter log is let back in', (t) =
   t.true((network.leader?.currentTerm ?? 0) > 2);
 });
 
-trap('A3.11: a learner that does not know of its promotion votes', 'learner-refuses-vote', (t) => {
+trap('A3.11: a learner that does not yet know of its promotion grants votes', 'learner-refuses-vote', (t) => {
   const learner = core({ id: 'n4', learners: ['n4'], term: 2 });
   const [reply] = only(learner.deliver('n2', vote({ term: 3 })), 'voteReply');
   t.true(reply?.granted);
 });
 
-trap('A3.11: a learner gets no entry of a term in which nothing is committed', 'learner-ahead-of-voters', (t) => {
-  const one = core({ learners: ['n4'] });
-  const receivers = (sent: ReturnType<Core['deliver']>): string[] => only(sent, 'append').map(({ to }) => to);
-  t.deepEqual(receivers(one.lead('n2')), ['n2', 'n3']);
-  t.true(receivers(one.deliver('n2', one.accept(one.raft.log.lastIndex))).includes('n4'));
-});
+trap(
+  'A3.11: a learner receives no entry of a term until an entry of that term is committed',
+  'learner-ahead-of-voters',
+  (t) => {
+    const one = core({ learners: ['n4'] });
+    const receivers = (sent: ReturnType<Core['deliver']>): string[] => only(sent, 'append').map(({ to }) => to);
+    t.deepEqual(receivers(one.lead('n2')), ['n2', 'n3']);
+    t.true(receivers(one.deliver('n2', one.accept(one.raft.log.lastIndex))).includes('n4'));
+  },
+);
 
-test('A3.11: also long after it has lost its leader', (t) => {
+test('A3.11: a learner that lost its leader stays a follower and no longer considers that leader alive', (t) => {
   const learner = core({ id: 'n4', learners: ['n4'], term: 2 });
   learner.deliver('n1', heartbeat({ term: 2 }));
   learner.timeOut();
@@ -555,7 +581,7 @@ test('A3.11: also long after it has lost its leader', (t) => {
   t.is(learner.raft.role, 'follower');
 });
 
-test('learners: are sent everything, are counted nowhere, and do not stand', (t) => {
+test('learners receive all entries, count towards no quorum, and never start an election', (t) => {
   const one = leader({ voters: ['n1', 'n2'], learners: ['n3', 'n4'] });
   for (const id of ['n3', 'n4']) one.deliver(id, one.accept(1));
   t.deepEqual(
@@ -576,7 +602,7 @@ test('learners: are sent everything, are counted nowhere, and do not stand', (t)
   t.deepEqual(learner.tick(100), []);
 });
 
-test('check-quorum: a leader that hears no majority steps down after two election timeouts', (t) => {
+test('check-quorum: a leader without replies from a majority steps down after two election timeouts', (t) => {
   const one = leader();
   one.tick(20);
   t.is(one.raft.role, 'leader');
@@ -595,7 +621,7 @@ test('check-quorum: a leader that hears no majority steps down after two electio
 // ── 14-16: snapshots and overwritten entries ──────────────────────────────────────────────────────
 
 trap(
-  'A3.14: a snapshot behind the commit index is not wanted, and the leader hears why',
+  'A3.14: a follower declines a snapshot at or below its commit index, and replies with that index',
   'stale-snapshot-installed',
   (t) => {
     const follower = core({ logTerms: [1, 1, 1], commitIndex: 2 });
@@ -608,7 +634,7 @@ trap(
   },
 );
 
-test('A3.14: a snapshot of what the log holds already is not wanted: it only says what is committed', (t) => {
+test('A3.14: a follower declines a snapshot of entries that it already has, and only advances its commit index', (t) => {
   const follower = core({ logTerms: [1, 1, 1] });
   let wanted = true;
   const sent = follower.do((raft) => {
@@ -619,21 +645,21 @@ test('A3.14: a snapshot of what the log holds already is not wanted: it only say
   t.like(only(sent, 'appendReply'), [{ rejected: false, index: 2 }]);
 });
 
-test('A3.14: a snapshot of an older term is refused, and its sender learns of the term', (t) => {
+test('A3.14: a follower rejects a snapshot from an older term, and replies with its own term', (t) => {
   const follower = core({ term: 5 });
   const sent = follower.do((raft) => t.false(raft.offersSnapshot('n2', 4, snapshotAt(9, 4))));
   t.like(only(sent, 'appendReply'), [{ term: 5, rejected: true }]);
   t.is(follower.raft.leader, undefined);
 });
 
-test('A3.14: a snapshot with entries of a newer term than its sender led in is not wanted', (t) => {
-  // It was deposed while it prepared the snapshot.
+test("A3.14: a follower declines a snapshot that has entries of a newer term than its sender's", (t) => {
+  // The sender was deposed while it prepared the snapshot.
   const follower = core({ term: 4 });
   follower.do((raft) => t.false(raft.offersSnapshot('n2', 4, snapshotAt(9, 5))));
   t.is(follower.raft.currentTerm, 4);
 });
 
-test('A3.14: the log behind a snapshot stays when it fits, and goes when it does not', (t) => {
+test('A3.14: installing a snapshot keeps the later log entries if they match it, and discards them otherwise', (t) => {
   for (const [logTerms, last] of [
     [[1, 1, 1, 1], 4],
     [[1, 1, 1], 3],
@@ -653,20 +679,20 @@ test('A3.14: the log behind a snapshot stays when it fits, and goes when it does
   }
 });
 
-test('A3.14: a snapshot that became old while it was installed changes nothing', (t) => {
+test('A3.14: a snapshot that became stale during its installation changes nothing', (t) => {
   const follower = core({ logTerms: [1, 1, 1, 1], commitIndex: 4, term: 1 });
   const sent = follower.do((raft) => raft.snapshotInstalled('n2', snapshotAt(3, 1)));
   t.is(follower.raft.log.firstIndex, 1);
   t.like(only(sent, 'appendReply'), [{ index: 4 }]);
 });
 
-test('A3.14: a node whose snapshot does not name it does not stand', (t) => {
+test("A3.14: a node that is not in its snapshot's configuration does not start an election", (t) => {
   const follower = core({ term: 1 });
   follower.do((raft) => raft.snapshotInstalled('n2', snapshotAt(3, 1, configurationOf(['n2', 'n3']))));
   t.deepEqual(follower.tick(100), []);
 });
 
-test('A3.15: the end of a write says nothing of entries that were overwritten meanwhile', (t) => {
+test('A3.15: a completed write does not mark entries as persisted that were overwritten meanwhile', (t) => {
   const follower = core({ term: 1 });
   follower.syncs = false;
   follower.deliver('n2', append({ entries: [entry(1, 1), entry(2, 1)] }));
@@ -677,20 +703,25 @@ test('A3.15: the end of a write says nothing of entries that were overwritten me
   t.is(follower.raft.log.persistedIndex, 2);
 });
 
-trap('A3.15: nor when they were overwritten back (ABA)', 'append-aba', (t) => {
-  const follower = core({ term: 1 });
-  follower.syncs = false;
-  follower.deliver('n2', append({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
-  follower.deliver('n3', append({ term: 2, prevIndex: 1, prevTerm: 1, entries: [entry(2, 2)] }));
-  // A leader that has the old entry: what the first write brings is cut by the second before it is back.
-  follower.deliver('n2', append({ term: 3, prevIndex: 1, prevTerm: 1, entries: [entry(2, 1), entry(3, 3)] }));
-  follower.sync(1);
-  t.true(follower.raft.log.persistedIndex <= 1);
-  follower.sync();
-  t.is(follower.raft.log.persistedIndex, 3);
-});
+trap(
+  'A3.15: a completed write does not mark entries as persisted that were overwritten and then restored (ABA)',
+  'append-aba',
+  (t) => {
+    const follower = core({ term: 1 });
+    follower.syncs = false;
+    follower.deliver('n2', append({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
+    follower.deliver('n3', append({ term: 2, prevIndex: 1, prevTerm: 1, entries: [entry(2, 2)] }));
+    // A new leader restores the old entry. On disk, the second write still truncates it before the third write brings it
+    // back.
+    follower.deliver('n2', append({ term: 3, prevIndex: 1, prevTerm: 1, entries: [entry(2, 1), entry(3, 3)] }));
+    follower.sync(1);
+    t.true(follower.raft.log.persistedIndex <= 1);
+    follower.sync();
+    t.is(follower.raft.log.persistedIndex, 3);
+  },
+);
 
-trap('A3.16: a heartbeat never commits more than the member is known to have', 'unclamped-heartbeat-commit', (t) => {
+trap("A3.16: a heartbeat's commit index never exceeds the follower's matchIndex", 'unclamped-heartbeat-commit', (t) => {
   const one = leader();
   one.propose('x', 'y');
   one.deliver('n2', one.accept(3));
@@ -704,7 +735,7 @@ trap('A3.16: a heartbeat never commits more than the member is known to have', '
   );
 });
 
-trap('A3.16: a late, shorter message cuts nothing', 'truncate-on-stale-append', (t) => {
+trap('A3.16: a delayed append with fewer entries does not truncate the log', 'truncate-on-stale-append', (t) => {
   const follower = core({ term: 1 });
   follower.deliver('n2', append({ entries: [entry(1, 1), entry(2, 1), entry(3, 1)] }));
   const sent = follower.deliver('n2', append({ entries: [entry(1, 1)] }));
@@ -712,14 +743,14 @@ trap('A3.16: a late, shorter message cuts nothing', 'truncate-on-stale-append', 
   t.like(only(sent, 'appendReply'), [{ rejected: false, index: 1 }]);
 });
 
-test('A3.16: a message commits only what it vouches for', (t) => {
-  // Entries 2 and 3 are of another leader and will be overwritten.
+test("A3.16: an append commits only the entries that it has verified to match the leader's log", (t) => {
+  // Entries 2 and 3 come from another leader and will be overwritten.
   const follower = core({ logTerms: [1, 1, 1], term: 2 });
   follower.deliver('n2', append({ term: 2, prevIndex: 1, prevTerm: 1, entries: [], commitIndex: 3 }));
   t.is(follower.raft.commitIndex, 1);
 });
 
-test('replication: what a message has beyond our commit index is taken', (t) => {
+test('replication: a follower accepts the new entries of an append that starts below its commit index', (t) => {
   const follower = core({ logTerms: [1, 1], commitIndex: 2, term: 1 });
   const sent = follower.deliver('n2', append({ prevIndex: 0, entries: [1, 2, 3, 4].map((i) => entry(i, 1)) }));
   t.is(follower.raft.log.lastIndex, 4);
@@ -728,12 +759,12 @@ test('replication: what a message has beyond our commit index is taken', (t) => 
 
 // ── 19, 24, 25: disk, transfer, flow ──────────────────────────────────────────────────────────────
 
-test('A3.19: a leader whose disk hangs gives up, and another one is elected', (t) => {
+test('A3.19: after a leader with a hung disk steps down, another leader is elected', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.drive('n1', (raft) => raft.stepDown());
   t.is(network.raft('n1').role, 'follower');
-  // As the replica does: a node without a disk has no ticks.
+  // As in the real replica, a node whose disk hangs gets no ticks.
   for (let ticks = 0; ticks < 60; ticks += 1) {
     for (const id of ['n2', 'n3']) network.tick(id);
     network.settle();
@@ -741,10 +772,10 @@ test('A3.19: a leader whose disk hangs gives up, and another one is elected', (t
   t.true(['n2', 'n3'].includes(network.leader?.id ?? ''));
 });
 
-test('A3.19: what a deposed leader had to do for its members is not done any more', (t) => {
+test('A3.19: a deposed leader drops its pending request to send a snapshot', (t) => {
   const one = leaderWithSlowMember();
   one.do((raft) => raft.snapshotSent('n3', false));
-  // In one turn: the snapshot is wanted again, then a newer leader is heard of.
+  // In the same turn, n3 needs the snapshot again and then a heartbeat from a newer leader arrives.
   one.raft.receive('n3', { type: 'heartbeatReply', term: 2, context: 0 });
   one.deliver('n2', heartbeat({ term: 9 }));
   t.is(one.raft.role, 'follower');
@@ -756,7 +787,7 @@ test('A3.19: what a deposed leader had to do for its members is not done any mor
 });
 
 trap(
-  'A3.24: a transfer waits until the heir has everything; proposals are refused meanwhile',
+  'A3.24: a leadership transfer waits until the transferee has every entry, and proposals are rejected meanwhile',
   'transfer-to-laggard',
   (t) => {
     const one = leader();
@@ -770,7 +801,7 @@ trap(
   },
 );
 
-test('A3.24: a transfer that does not happen ends after an election timeout', (t) => {
+test('A3.24: an unfinished leadership transfer is abandoned after an election timeout', (t) => {
   const one = leader();
   one.do((raft) => raft.transferLeadership('n2'));
   one.tick(9);
@@ -779,7 +810,7 @@ test('A3.24: a transfer that does not happen ends after an election timeout', (t
   t.true(one.raft.propose([new Uint8Array(1)]).accepted);
 });
 
-test('A3.24: the end of a joint change waits for a transfer: an heir that was told to stand has every entry', (t) => {
+test('A3.24: a leader delays leaving a joint configuration during a transfer, so that the transferee has every entry', (t) => {
   const one = leader({ learners: ['n4', 'n5'] });
   t.is(change(one, { type: 'setVoters', voters: ['n1', 'n2', 'n4', 'n5'] }), 'accepted');
   const joint = one.raft.log.lastIndex;
@@ -794,7 +825,7 @@ test('A3.24: the end of a joint change waits for a transfer: an heir that was to
   t.deepEqual(one.raft.configuration.votersOutgoing, []);
 });
 
-test('A3.24: a leader that removed itself leaves office also while a transfer is under way', (t) => {
+test('A3.24: a leader that removed itself steps down even while a leadership transfer is in progress', (t) => {
   const one = leader({ learners: ['n4'] });
   t.is(change(one, { type: 'setVoters', voters: ['n2', 'n3', 'n4'] }), 'accepted');
   const joint = one.raft.log.lastIndex;
@@ -809,12 +840,12 @@ test('A3.24: a leader that removed itself leaves office also while a transfer is
   t.deepEqual(only(sent, 'timeoutNow'), [{ to: 'n3', type: 'timeoutNow', term: 1 }], 'the heir that was wanted lags');
 });
 
-test('A3.24: only another voter is an heir', (t) => {
+test('A3.24: leadership can be transferred only to another voter', (t) => {
   const one = leader({ learners: ['n4'] });
   for (const id of ['n1', 'n4', 'n9']) t.false(one.raft.transferLeadership(id), id);
 });
 
-test('A3.24: a transfer happens within one round, also while the old leader is heard', (t) => {
+test('A3.24: a leadership transfer completes in one round, even though the voters still have a live leader', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.run(3);
@@ -824,7 +855,7 @@ test('A3.24: a transfer happens within one round, also while the old leader is h
   t.is(network.raft('n1').leader, 'n3');
 });
 
-test('A3.25: a full window whose answers were lost opens again', (t) => {
+test('A3.25: a full in-flight window whose acknowledgements were lost reopens after a heartbeat', (t) => {
   for (const config of [{ inflightMessagesMax: 2 }, { inflightBytesMax: 2 }]) {
     const one = leader({ config: { ...config, appendBytesMax: 1 } });
     for (const text of ['a', 'b', 'c', 'd']) one.propose(text);
@@ -839,7 +870,7 @@ test('A3.25: a full window whose answers were lost opens again', (t) => {
   }
 });
 
-trap('A3.25: a last message that was lost is noticed at the next heartbeat', 'no-probe-after-loss', (t) => {
+trap('A3.25: the loss of the last append is detected at the next heartbeat', 'no-probe-after-loss', (t) => {
   const network = new Network({ voters: ['n1', 'n2'] });
   network.elect('n1');
   network.loses = ({ from }) => from === 'n1';
@@ -850,7 +881,7 @@ trap('A3.25: a last message that was lost is noticed at the next heartbeat', 'no
   t.is(network.raft('n1').commitIndex, 3);
 });
 
-test('flow: a window bounds what is in flight, by messages', (t) => {
+test('flow control: inflightMessagesMax limits the unacknowledged appends per follower', (t) => {
   const one = leader({ config: { inflightMessagesMax: 3 } });
   const sent = ['a', 'b', 'c', 'd', 'e'].flatMap((text) => one.propose(text));
   t.is(only(sent, 'append').filter(({ to }) => to === 'n2').length, 3);
@@ -861,7 +892,7 @@ test('flow: a window bounds what is in flight, by messages', (t) => {
   );
 });
 
-test('flow: by default a member that catches up is sent 4 MiB at once, and the rest as it answers', (t) => {
+test('flow control: by default a follower that catches up is sent 4 MiB at once, and the rest as it acknowledges', (t) => {
   const one = leader();
   const sent = Array.from({ length: 8 }, () => one.propose('x'.repeat(1024 * 1024))).flat();
   const first = only(sent, 'append').filter(({ to }) => to === 'n2');
@@ -871,7 +902,7 @@ test('flow: by default a member that catches up is sent 4 MiB at once, and the r
   t.is(more.flatMap(({ entries }) => entries).length, 4);
 });
 
-test('flow: proposals beyond the uncommitted bytes are refused, also of what an earlier leader left', (t) => {
+test('flow control: proposals beyond uncommittedBytesMax are rejected, counting entries from an earlier leader', (t) => {
   const one = core({ logTerms: [1], config: { uncommittedBytesMax: 10 }, entries: [entry(1, 1, '0123456789')] });
   one.lead('n2');
   t.like(one.raft.propose([new Uint8Array(5)]), { accepted: false, reason: 'overloaded' });
@@ -883,7 +914,7 @@ test('flow: proposals beyond the uncommitted bytes are refused, also of what an 
   t.true(one.raft.propose([new Uint8Array(50)]).accepted, 'one that is too large alone is let through');
 });
 
-test('flow: while a snapshot is on its way, a late refusal does not ask for another one', (t) => {
+test('flow control: a late rejection does not trigger a second snapshot while one is in transit', (t) => {
   const one = leaderWithSlowMember();
   t.is(one.raft.progress.get('n3')?.replication.state, 'snapshot');
   const { nextIndex = 0 } = one.raft.progress.get('n3') ?? {};
@@ -892,7 +923,7 @@ test('flow: while a snapshot is on its way, a late refusal does not ask for anot
   t.deepEqual(one.snapshotsFor, ['n3']);
 });
 
-test('flow: a failed snapshot is tried again when the member is heard of, not at once', (t) => {
+test('flow control: a failed snapshot is retried when the follower next replies, not immediately', (t) => {
   const one = leaderWithSlowMember();
   one.do((raft) => raft.snapshotSent('n3', false));
   one.propose('x');
@@ -901,7 +932,7 @@ test('flow: a failed snapshot is tried again when the member is heard of, not at
   t.deepEqual(one.snapshotsFor, ['n3', 'n3']);
 });
 
-test('a closed link shortens the wait for an election, but pre-vote decides', (t) => {
+test('a closed link to the leader shortens the election timeout, but pre-vote still protects a live leader', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   network.run(2);
@@ -951,7 +982,7 @@ trap('A3.12: the id of a removed member is never used again', 'removed-id-comes-
   });
 });
 
-test('changes: removed ids are remembered; a reason is bounded; members are known', (t) => {
+test('configuration changes reject unknown members, too many voters and overlong reasons, and remember removed ids', (t) => {
   const one = core({ voters: ['n1', 'n2', 'n3'] });
   one.lead('n2');
   one.deliver('n2', one.accept(1));
@@ -975,7 +1006,7 @@ test('changes: removed ids are remembered; a reason is bounded; members are know
 });
 
 trap(
-  'A3.18: a member that has lost what it acknowledged neither votes nor stands until it is refilled',
+  'A3.18: a member that lost acknowledged entries helps elect no leader that lacks them, until its log is repaired',
   'damaged-member-votes',
   (t) => {
     const network = new Network({ voters: three });
@@ -1001,7 +1032,7 @@ trap(
   },
 );
 
-test('A3.18: of two voters the damaged one elects the other, which has all that it lost, and is refilled', (t) => {
+test('A3.18: of two voters, the damaged one votes for the other, which has all the lost entries, and is then repaired', (t) => {
   const network = new Network({ voters: ['n1', 'n2'] });
   network.elect('n1');
   t.true(network.propose('n1', 'acknowledged'));
@@ -1017,8 +1048,8 @@ test('A3.18: of two voters the damaged one elects the other, which has all that 
   t.false(network.raft('n2').impaired);
 });
 
-test('A3.18: a damaged member votes as its whole log would have it, also when terms have passed since', (t) => {
-  // Up to entry 4 it may have acknowledged, none of a term above 2.
+test('A3.18: a damaged member votes as if it still had its complete log, even in later terms', (t) => {
+  // The member may have acknowledged entries up to index 4, none with a term above 2.
   const recovered = { logTerms: [1, 1], term: 3, repairTo: 4, repairTerm: 2 };
   for (const [lastLogTerm, lastLogIndex, granted] of [
     [1, 9, false],
@@ -1037,10 +1068,10 @@ test('A3.18: a damaged member votes as its whole log would have it, also when te
 });
 
 trap(
-  'A3.18: a damaged member takes nothing for committed but what an append vouches for',
+  'A3.18: a damaged member treats entries as committed only after an append has verified them',
   'damaged-member-believes-heartbeat',
   (t) => {
-    // Entries 3 and 4 had been replaced by others of term 2 and acknowledged; the disk has only the old ones back.
+    // Entries 3 and 4 had been replaced with entries of term 2 and acknowledged, but the disk reverted to the old ones.
     const follower = core({ logTerms: [1, 1, 1, 1], term: 2, commitIndex: 4, repairTo: 4 });
     t.is(follower.raft.commitIndex, 0, 'also its own note speaks of entries that may be lost');
     const sent = follower.deliver('n2', heartbeat({ term: 2, commitIndex: 4 }));
@@ -1056,8 +1087,8 @@ trap(
   },
 );
 
-test('A3.18: a member whose disk brought back entries that others had replaced does not take them for committed', (t) => {
-  // It had acknowledged entry 3 of term 2, and has that of term 1 again.
+test('A3.18: a member whose disk reverted to overwritten entries does not treat them as committed', (t) => {
+  // The member had acknowledged entry 3 of term 2, and now has the entry of term 1 again.
   const follower = core({ logTerms: [1, 1, 1, 1], commitIndex: 2, term: 2 });
   const sent = follower.deliver('n2', heartbeat({ term: 2, commitIndex: 3, commitTerm: 2 }));
   t.is(follower.raft.commitIndex, 2);
@@ -1068,7 +1099,7 @@ test('A3.18: a member whose disk brought back entries that others had replaced d
   t.false(follower.raft.impaired, 'refilled');
 });
 
-test('A3.18: a member whose disk lost what it had acknowledged learns of it by the heartbeat, and is refilled', (t) => {
+test('A3.18: a member detects from a heartbeat that its disk lost acknowledged entries, and is repaired', (t) => {
   const follower = core({ logTerms: [1, 1], term: 2 });
   const sent = follower.deliver('n2', heartbeat({ term: 2, commitIndex: 4 }));
   t.true(follower.raft.impaired, 'it votes for nobody and does not stand');
@@ -1083,7 +1114,7 @@ test('A3.18: a member whose disk lost what it had acknowledged learns of it by t
   t.false(follower.raft.impaired);
 });
 
-test('A3.18: what a damaged member had acknowledged in the same term is sent to it again', (t) => {
+test('A3.18: the leader resends entries that a damaged member had acknowledged in the same term', (t) => {
   const network = new Network({ voters: three });
   network.elect('n1');
   for (const text of ['a', 'b', 'c']) network.propose('n1', text);
@@ -1099,7 +1130,7 @@ test('A3.18: what a damaged member had acknowledged in the same term is sent to 
 
 const LEASE = { readMode: 'lease', electionTimeoutTicks: 10, leaseMs: 10 } as const;
 
-test('a closed link to the leader hastens the election, also where it has to wait for the end of a lease', (t) => {
+test('a closed link to the leader brings the election forward, but not before the lease can have expired', (t) => {
   const wait = (hint: boolean): number => {
     const follower = core({ term: 1, config: LEASE, randomBelow: (bound) => bound - 1 });
     follower.deliver('n2', heartbeat({ term: 1 }));
@@ -1112,7 +1143,7 @@ test('a closed link to the leader hastens the election, also where it has to wai
   t.true(wait(true) >= LEASE.electionTimeoutTicks);
 });
 
-/** A leader of three that holds a lease, and the two others. */
+/** Creates a cluster of three whose leader holds a lease, and returns the leader and the two followers. */
 function leased(): { network: Network; leader: NodeId; one: NodeId; two: NodeId } {
   const network = new Network({ voters: three, config: LEASE });
   network.run(80, () => network.leader !== undefined);
@@ -1122,19 +1153,23 @@ function leased(): { network: Network; leader: NodeId; one: NodeId; two: NodeId 
   return { network, leader, one, two };
 }
 
-trap('leases: a leader answers reads without a round while a quorum cannot elect another', 'lease-for-ever', (t) => {
-  const { network, leader } = leased();
-  network.isolate(leader);
-  const under = network.read(leader) ?? 0;
-  t.not(network.reads.get(under)?.index, undefined, 'answered at once, also cut off');
-  for (let i = 0; i < 10; i += 1) network.tickAll();
-  const over = network.read(leader) ?? 0;
-  t.is(network.reads.get(over)?.index, undefined, 'the lease is over');
-});
+trap(
+  'leases: a leader serves reads without a heartbeat round only while no other leader can be elected',
+  'lease-for-ever',
+  (t) => {
+    const { network, leader } = leased();
+    network.isolate(leader);
+    const under = network.read(leader) ?? 0;
+    t.not(network.reads.get(under)?.index, undefined, 'answered at once, also cut off');
+    for (let i = 0; i < 10; i += 1) network.tickAll();
+    const over = network.read(leader) ?? 0;
+    t.is(network.reads.get(over)?.index, undefined, 'the lease is over');
+  },
+);
 
-trap('A3.6: a lease ends before leadership is handed over', 'lease-through-transfer', (t) => {
+trap('A3.6: a leader gives up its lease before it transfers leadership', 'lease-through-transfer', (t) => {
   const { network, leader, one } = leased();
-  // The old leader hears nothing of what happens.
+  // The old leader receives no messages from here on.
   network.loses = ({ to }) => to === leader;
   network.drive(leader, (raft) => raft.transferLeadership(one));
   network.settle();
@@ -1146,7 +1181,7 @@ trap('A3.6: a lease ends before leadership is handed over', 'lease-through-trans
 });
 
 trap(
-  'A3.6: who was restarted, or lost its link to the leader, votes only when no lease can be left',
+  'A3.6: a node that restarted or lost its link to the leader votes only after any lease has expired',
   'vote-within-lease',
   (t) => {
     const { network, leader, one, two } = leased();
@@ -1164,7 +1199,7 @@ trap(
   },
 );
 
-test('ticks: several at once are as many single ones, and none is due before it says so', (t) => {
+test('one batched tick equals the same number of single ticks, and nothing happens before ticksUntilDue', (t) => {
   const one = core({ voters: three });
   const two = core({ voters: three });
   for (let i = 0; i < 40; i += 1) {
@@ -1176,7 +1211,7 @@ test('ticks: several at once are as many single ones, and none is due before it 
   }
 });
 
-test('election timeouts stretch with slow disks and links, within bounds', (t) => {
+test('setElectionTimeout is clamped between the configured timeout and four times that', (t) => {
   const one = core({ voters: three });
   one.raft.setElectionTimeout(1);
   t.is(one.raft.electionTicks, 10);
@@ -1188,7 +1223,7 @@ test('election timeouts stretch with slow disks and links, within bounds', (t) =
   t.deepEqual(one.tick(39), []);
 });
 
-test('a changed election timeout holds for the leader that a member follows already', (t) => {
+test('a changed election timeout applies at once to a follower that already has a leader', (t) => {
   const one = core({ voters: three });
   one.deliver('n2', heartbeat({ term: 1 }));
   one.raft.setElectionTimeout(40);
@@ -1199,18 +1234,22 @@ test('a changed election timeout holds for the leader that a member follows alre
   t.not(only(one.tick(20), 'vote').length, 0);
 });
 
-trap('raft §5.4.1: a vote goes only to a log that is at least as up to date', 'vote-for-shorter-log', (t) => {
-  const voter = core({ term: 2, logTerms: [1, 2] });
-  t.like(only(voter.deliver('n2', vote({ term: 3, lastLogIndex: 5, lastLogTerm: 1 })), 'voteReply'), [
-    { granted: false },
-  ]);
-  t.like(only(voter.deliver('n3', vote({ term: 4, lastLogIndex: 2, lastLogTerm: 2 })), 'voteReply'), [
-    { granted: true },
-  ]);
-});
+trap(
+  'raft §5.4.1: a voter grants its vote only to a candidate whose log is at least as up to date',
+  'vote-for-shorter-log',
+  (t) => {
+    const voter = core({ term: 2, logTerms: [1, 2] });
+    t.like(only(voter.deliver('n2', vote({ term: 3, lastLogIndex: 5, lastLogTerm: 1 })), 'voteReply'), [
+      { granted: false },
+    ]);
+    t.like(only(voter.deliver('n3', vote({ term: 4, lastLogIndex: 2, lastLogTerm: 2 })), 'voteReply'), [
+      { granted: true },
+    ]);
+  },
+);
 
 trap(
-  'A3.18: who may have lost an acknowledged write votes for nobody who lacks it, until the others have shown that it was none',
+  'A3.18: a member that may have lost an acknowledged write votes only for logs that have it, and queries the others first',
   'lost-write-taken-for-torn',
   (t) => {
     const voter = core({ logTerms: [1, 1], commitIndex: 2, doubt: { index: 4, term: 1 } });
@@ -1224,10 +1263,10 @@ trap(
   },
 );
 
-/** A member whose log ends at entry 2, and whose lost write went up to entry 4. */
+/** Creates a member whose log ends at entry 2, and whose lost write reached entry 4. */
 function doubter(voters = ['n1', 'n2', 'n3']): {
   one: Core;
-  /** Lets a member answer the newest question that it was asked. False: it was asked none. */
+  /** Makes a member reply to the latest inquiry that it received. Returns false if it received none. */
   answer: (from: string, lastLogIndex: number, named?: string[]) => boolean;
 } {
   const one = core({ voters, logTerms: [1, 1], doubt: { index: 4, term: 1 } });
@@ -1245,7 +1284,7 @@ function doubter(voters = ['n1', 'n2', 'n3']): {
 }
 
 trap(
-  'A3.18: the first entry of a lost write may be committed although no log has its last',
+  "A3.18: a member still protects the first entry of a lost write when no other log has the write's last entry",
   'doubt-ends-with-last-entry',
   (t) => {
     const { one, answer } = doubter();
@@ -1258,12 +1297,12 @@ trap(
 );
 
 trap(
-  'A3.18: logs settle a doubt only when no leader can commit the lost write any more',
+  'A3.18: a lost write is ruled out only after two inquiry rounds, when no leader can still commit it',
   'doubt-ends-in-one-round',
   (t) => {
     const { one, answer } = doubter();
     answer('n2', 2);
-    // Meanwhile n2 may have taken entry 4, and the leader n3 have committed it and lost its own copy in a crash.
+    // Meanwhile n2 may have received entry 4, and the leader n3 may have committed it and lost its own copy in a crash.
     answer('n3', 2);
     t.not(one.raft.doubt, undefined);
     for (const from of ['n2', 'n3']) answer(from, 2);
@@ -1271,7 +1310,7 @@ trap(
   },
 );
 
-test('A3.18: an answer to an earlier round says nothing', (t) => {
+test('A3.18: a reply to an earlier inquiry round does not rule out a lost write', (t) => {
   const { one, answer } = doubter();
   for (const from of ['n2', 'n3', 'n2']) answer(from, 2);
   one.timeOut();
@@ -1279,27 +1318,35 @@ test('A3.18: an answer to an earlier round says nothing', (t) => {
   t.not(one.raft.doubt, undefined);
 });
 
-trap('A3.18: the one of five voters that does not answer may be the leader', 'doubt-ends-without-a-voter', (t) => {
-  const { one, answer } = doubter(['n1', 'n2', 'n3', 'n4', 'n5']);
-  for (const from of ['n2', 'n3', 'n4', 'n2', 'n3', 'n4']) answer(from, 2);
-  t.not(one.raft.doubt, undefined);
-});
+trap(
+  'A3.18: a lost write is not ruled out while one of five voters, possibly the leader, has not replied',
+  'doubt-ends-without-a-voter',
+  (t) => {
+    const { one, answer } = doubter(['n1', 'n2', 'n3', 'n4', 'n5']);
+    for (const from of ['n2', 'n3', 'n4', 'n2', 'n3', 'n4']) answer(from, 2);
+    t.not(one.raft.doubt, undefined);
+  },
+);
 
-trap('A3.18: voters that the lost write has added are asked, too', 'doubt-asks-former-voters', (t) => {
-  const { one, answer } = doubter();
-  for (const from of ['n2', 'n3', 'n2', 'n3']) answer(from, 2, ['n1', 'n2', 'n3', 'n4']);
-  t.not(one.raft.doubt, undefined);
-  t.true(answer('n4', 4));
-});
+trap(
+  'A3.18: the inquiry about a lost write also goes to voters that this write added',
+  'doubt-asks-former-voters',
+  (t) => {
+    const { one, answer } = doubter();
+    for (const from of ['n2', 'n3', 'n2', 'n3']) answer(from, 2, ['n1', 'n2', 'n3', 'n4']);
+    t.not(one.raft.doubt, undefined);
+    t.true(answer('n4', 4));
+  },
+);
 
-test('A3.18: a leader does not repeat a probe at once that a member refuses although it had acknowledged the entry', (t) => {
+test('A3.18: a leader does not immediately repeat a probe that a member rejects for an entry it had acknowledged', (t) => {
   const one = leader();
   one.do((raft) => raft.unreachable('n2'));
   one.propose('a');
   t.deepEqual(only(one.deliver('n2', one.refuse(1, 0, 0)), 'append'), []);
 });
 
-test('A3.18: what a leader has sent settles a doubt, also when its commit was never heard of', (t) => {
+test("A3.18: entries from a leader resolve a member's uncertainty about a lost write, even without a commit index", (t) => {
   const refilled = (entries: Entry[]): Core => {
     const one = core({ logTerms: [1, 1], doubt: { index: 4, term: 1 } });
     one.deliver('n2', append({ term: 2, prevIndex: 2, prevTerm: 1, entries }));
@@ -1311,7 +1358,7 @@ test('A3.18: what a leader has sent settles a doubt, also when its commit was ne
   t.true(stands(refilled([entry(3, 2)])), 'whoever led term 2 had all of term 1 that was committed');
 });
 
-test('A3.18: a new member that has lost its first write stays in doubt, and asks the candidate for the voters', (t) => {
+test('A3.18: a new member that lost its first write withholds its vote, and asks the candidate who the voters are', (t) => {
   const one = core({ voters: [], doubt: { index: 4, term: 1 } });
   const grants = (term: number): unknown =>
     only(one.deliver('n2', vote({ term, lastLogIndex: 3, lastLogTerm: 1 })), 'voteReply')[0]?.granted;
@@ -1327,14 +1374,14 @@ test('A3.18: a new member that has lost its first write stays in doubt, and asks
   t.true(grants(3));
 });
 
-test('every mutation of the core has a trap that notices it', (t) => {
+test('every bug that can be planted in the Raft core has a trap test that detects it', (t) => {
   t.deepEqual(
     RAFT_MUTATIONS.filter((mutation) => !trapped.has(mutation)),
     [],
   );
 });
 
-test('replication: refusals of what was sent before sending began anew are no news', (t) => {
+test('replication: a leader ignores rejections of appends that were sent before it restarted replication', (t) => {
   const one = leader({ config: { appendBytesMax: 1 } });
   one.deliver('n2', one.accept(1));
   const sent = ['a', 'b', 'c', 'd'].flatMap((text) =>
@@ -1342,7 +1389,7 @@ test('replication: refusals of what was sent before sending began anew are no ne
   );
   t.is(sent.length, 4, 'one entry each, all in flight');
   const { generation } = sent[0] ?? {};
-  // The first was overtaken by the others: each of them is refused.
+  // The other appends overtook the first one, so each of them is rejected.
   const refusals = sent.slice(1).map(({ prevIndex }) => ({
     ...one.refuse(prevIndex, 1, 1),
     ...(generation === undefined ? {} : { generation }),
@@ -1366,7 +1413,7 @@ test('replication: refusals of what was sent before sending began anew are no ne
   );
 });
 
-test('replication: the first entries of an office go out once, and again when they were lost', (t) => {
+test('replication: a new leader sends its first entries once, and again only if they were lost', (t) => {
   const one = core();
   const toN2 = (sent: ReturnType<typeof one.tick>): number =>
     only(sent, 'append').filter(({ to }) => to === 'n2').length;
@@ -1377,7 +1424,7 @@ test('replication: the first entries of an office go out once, and again when th
   t.is(toN2(one.deliver('n2', heard)), 1);
 });
 
-test('replication: under many reads a member is asked once a heartbeat what it has of what is in flight', (t) => {
+test('replication: under many reads, a leader probes a follower for in-flight entries only once per heartbeat', (t) => {
   const one = leader();
   one.deliver('n2', one.accept(1));
   one.propose('a');
@@ -1388,7 +1435,7 @@ test('replication: under many reads a member is asked once a heartbeat what it h
   t.deepEqual([asked(), asked()], [1, 0]);
 });
 
-test('A3.29: a vote that is refused puts off no election; one that is given does, and so does a leader', (t) => {
+test('A3.29: rejecting a vote does not reset the election timer, but granting one or receiving a heartbeat does', (t) => {
   const rules = { favours: () => true, asksFirst: () => false };
   const ticks = 10;
   const waiting = () => {
@@ -1433,7 +1480,9 @@ test('A3.29: a vote that is refused puts off no election; one that is given does
 
 const completing = { rules: { completes: () => true } };
 
-/** n3 lacks the last entries, and alone has links to the others; the leader is gone. */
+/**
+ * Builds a cluster without a leader, in which n3 lacks the last entries but is the only node with links to the others.
+ */
 function onlyTheShortOneReachesAll(config: Partial<RaftConfig> = {}): Network {
   const network = new Network({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'], config });
   network.elect('n1');
@@ -1447,13 +1496,13 @@ function onlyTheShortOneReachesAll(config: Partial<RaftConfig> = {}): Network {
   return network;
 }
 
-test('A3.30: the only member that reaches all is sent what it lacks, and leads', (t) => {
+test('A3.30: with the `completes` rule, the only member that reaches all others receives its missing entries and is elected', (t) => {
   const network = onlyTheShortOneReachesAll({ ...completing, appendBytesMax: 1 });
   t.true(network.run(100, () => network.leader?.id === 'n3' && network.propose('n3', 'd')));
   t.true(network.run(10, () => network.raft('n4').commitIndex === network.raft('n3').log.lastIndex));
 });
 
-test('A3.30: without the rule nobody is elected, as in every other Raft', (t) => {
+test('A3.30: without the `completes` rule, a lagging member that alone reaches all others is not elected, as in standard Raft', (t) => {
   const network = onlyTheShortOneReachesAll();
   t.false(network.run(1000, () => network.leader !== undefined && network.leader.id !== 'n1'));
 });
@@ -1470,51 +1519,68 @@ const missing = (fields: Partial<Message & { type: 'missing' }>): Message =>
     ...fields,
   }) as Message;
 
-trap('A3.30: a candidate cuts nothing for a log that is older than its own', 'candidate-takes-older-log', (t) => {
-  const candidate = core({ config: completing, logTerms: [1, 4], term: 4 });
-  candidate.campaign('n2');
-  candidate.deliver('n2', missing({ entries: [entry(2, 3), entry(3, 3)], lastLogIndex: 3, lastLogTerm: 3 }));
-  t.deepEqual(candidate.logTerms, [1, 4]);
-});
+trap(
+  "A3.30: a candidate does not truncate its log for a voter's log that is less up to date",
+  'candidate-takes-older-log',
+  (t) => {
+    const candidate = core({ config: completing, logTerms: [1, 4], term: 4 });
+    candidate.campaign('n2');
+    candidate.deliver('n2', missing({ entries: [entry(2, 3), entry(3, 3)], lastLogIndex: 3, lastLogTerm: 3 }));
+    t.deepEqual(candidate.logTerms, [1, 4]);
+  },
+);
 
 const five = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const conflicting = missing({ entries: [entry(2, 3)], lastLogIndex: 2, lastLogTerm: 3 });
 
-trap('A3.30: a member cuts nothing on which the leader of its term may count', 'candidate-cuts-within-term', (t) => {
-  const one = core({ config: completing, voters: five, logTerms: [1, 2], term: 5 });
-  // The leader of term 5 knows that entry 2 is here. It falls silent before it has sent an entry of its own.
-  one.deliver('n2', append({ term: 5, prevIndex: 2, prevTerm: 2 }));
-  one.timeOut();
-  one.deliver('n3', conflicting);
-  t.deepEqual(one.logTerms, [1, 2]);
-});
+trap(
+  'A3.30: a member does not truncate entries that the leader of its current term may have counted',
+  'candidate-cuts-within-term',
+  (t) => {
+    const one = core({ config: completing, voters: five, logTerms: [1, 2], term: 5 });
+    // The leader of term 5 knows that this member has entry 2. It becomes unresponsive before sending an entry of its
+    // own.
+    one.deliver('n2', append({ term: 5, prevIndex: 2, prevTerm: 2 }));
+    one.timeOut();
+    one.deliver('n3', conflicting);
+    t.deepEqual(one.logTerms, [1, 2]);
+  },
+);
 
-trap('A3.30: a member that has to cut entries begins a term only with a majority', 'cut-raises-term', (t) => {
-  const one = core({ config: completing, voters: five, logTerms: [1, 2], term: 5 });
-  one.timeOut();
-  one.deliver('n3', conflicting);
-  t.is(one.raft.currentTerm, 5);
-  one.deliver('n4', conflicting);
-  t.like(one.raft, { role: 'candidate', currentTerm: 6 });
-  one.deliver('n4', { ...conflicting, term: 6 });
-  t.deepEqual(one.logTerms, [1, 3]);
-});
+trap(
+  'A3.30: a pre-candidate that has to truncate entries starts a new term only with a majority',
+  'cut-raises-term',
+  (t) => {
+    const one = core({ config: completing, voters: five, logTerms: [1, 2], term: 5 });
+    one.timeOut();
+    one.deliver('n3', conflicting);
+    t.is(one.raft.currentTerm, 5);
+    one.deliver('n4', conflicting);
+    t.like(one.raft, { role: 'candidate', currentTerm: 6 });
+    one.deliver('n4', { ...conflicting, term: 6 });
+    t.deepEqual(one.logTerms, [1, 3]);
+  },
+);
 
-trap('A3.30: a candidate that is sent entries of its own term gives up', 'candidate-takes-own-term', (t) => {
+trap('A3.30: a candidate that receives entries of its own term becomes a follower', 'candidate-takes-own-term', (t) => {
   const candidate = core({ config: completing, logTerms: [1], term: 4 });
   candidate.campaign('n2');
   candidate.deliver('n3', missing({ entries: [entry(2, 5)], lastLogIndex: 2, lastLogTerm: 5 }));
   t.deepEqual([candidate.raft.role, candidate.logTerms], ['follower', [1]]);
 });
 
-trap('A3.30: a batch that the candidate has already is followed by the next', 'missing-repeats-batch', (t) => {
-  const candidate = core({ config: completing, logTerms: [1, 2, 2, 3], term: 5 });
-  candidate.timeOut();
-  const sent = candidate.deliver('n2', missing({ entries: [entry(2, 2)], lastLogIndex: 4, lastLogTerm: 4 }));
-  t.like(only(sent, 'vote'), [{ to: 'n2', commitIndex: 2 }]);
-});
+trap(
+  'A3.30: a candidate that already has a batch of missing entries requests the next one',
+  'missing-repeats-batch',
+  (t) => {
+    const candidate = core({ config: completing, logTerms: [1, 2, 2, 3], term: 5 });
+    candidate.timeOut();
+    const sent = candidate.deliver('n2', missing({ entries: [entry(2, 2)], lastLogIndex: 4, lastLogTerm: 4 }));
+    t.like(only(sent, 'vote'), [{ to: 'n2', commitIndex: 2 }]);
+  },
+);
 
-test('A3.30: a voter that hears a leader, or has lost entries, sends nothing', (t) => {
+test('A3.30: a voter that has a live leader or has lost entries sends no missing entries', (t) => {
   const asked = vote({ term: 5, preVote: true, lastLogIndex: 1, lastLogTerm: 1, commitIndex: 1 });
   const sends = (one: Core): number => only(one.deliver('n2', asked), 'missing').length;
   t.is(sends(core({ config: completing, logTerms: [1, 2], term: 4 })), 1);
@@ -1522,12 +1588,13 @@ test('A3.30: a voter that hears a leader, or has lost entries, sends nothing', (
   const follower = core({ config: completing, logTerms: [1, 2], term: 5 });
   follower.deliver('n3', heartbeat({ term: 5 }));
   t.is(sends(follower), 0);
-  // A member of an earlier release would not understand it.
+  // A vote request without `commitIndex` comes from an earlier release, which would not understand the `missing`
+  // message.
   const { commitIndex: _, ...former } = asked as Message & { type: 'vote' };
   t.is(only(core({ config: completing, logTerms: [1, 2], term: 4 }).deliver('n2', former), 'missing').length, 0);
 });
 
-test('A3.30: without the rule a member neither asks for entries, nor sends or takes them', (t) => {
+test('A3.30: without the `completes` rule, a member neither requests, sends nor accepts missing entries', (t) => {
   const member = core({ logTerms: [1, 2], term: 5 });
   const requests = only(member.timeOut(), 'vote');
   t.true(requests.length > 0 && requests.every((request) => !('commitIndex' in request)));

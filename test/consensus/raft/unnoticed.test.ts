@@ -1,6 +1,7 @@
 /**
- * What nobody noticed when single lines of the core were changed by a program (docs/developers/simulator.md). Each test fails with the
- * change that it was written for; each names what would have gone wrong.
+ * Tests for the bugs that went undetected in mutation testing, where a program changes single lines of the Raft core
+ * (docs/developers/simulator.md). Each test fails with the mutation that it was written for, and names what would have
+ * gone wrong.
  */
 import test from 'ava';
 
@@ -13,9 +14,9 @@ const configuration = configurationOf(['n1', 'n2', 'n3']);
 
 // ── votes ─────────────────────────────────────────────────────────────────────────────────────────
 
-test('a vote in a term that was known before is on disk before it leaves', (t) => {
+test('a vote in an already known term is on disk before it is sent', (t) => {
   const voter = core({ term: 3 });
-  // An answer to somebody else's heartbeat: only the term is news.
+  // A stray heartbeat reply, which only raises the term.
   voter.deliver('n3', { type: 'heartbeatReply', term: 4, context: 0 });
   t.is(voter.raft.currentTerm, 4);
   voter.syncs = false;
@@ -23,7 +24,7 @@ test('a vote in a term that was known before is on disk before it leaves', (t) =
   t.like(voter.held[0]?.hardState, { currentTerm: 4, votedFor: 'n2' });
 });
 
-test('raft §5.2: who has voted for itself and lost votes for nobody else in that term', (t) => {
+test('raft §5.2: a node that voted for itself and lost votes for no other candidate in that term', (t) => {
   const loser = core({ term: 3 });
   loser.campaign('n2');
   for (const id of ['n2', 'n3']) loser.deliver(id, loser.vote(false));
@@ -37,7 +38,7 @@ test('raft §5.2: who has voted for itself and lost votes for nobody else in tha
   t.like(only(deposed.deliver('n3', request), 'voteReply'), [{ granted: false }]);
 });
 
-test('raft §5.2: a server remains a follower as long as it hears of a leader', (t) => {
+test('raft §5.2: a follower starts no election while it receives heartbeats or appends', (t) => {
   const messages: Message[] = [heartbeat({ term: 1 }), append({ term: 1 })];
   for (const message of messages) {
     const follower = core({ term: 1 });
@@ -48,7 +49,7 @@ test('raft §5.2: a server remains a follower as long as it hears of a leader', 
   }
 });
 
-test('raft §5.2: who grants a vote begins to wait anew', (t) => {
+test('raft §5.2: granting a vote resets the election timer', (t) => {
   const voter = core({ term: 2 });
   voter.tick(9);
   t.like(only(voter.deliver('n2', vote({ term: 2 })), 'voteReply'), [{ granted: true }]);
@@ -56,7 +57,7 @@ test('raft §5.2: who grants a vote begins to wait anew', (t) => {
   t.is(only(voter.tick(), 'vote').length, 2);
 });
 
-test('answers to a vote that come when it is over change nothing', (t) => {
+test('vote replies that arrive after the election change nothing', (t) => {
   const follower = core({ term: 1 });
   follower.campaign('n2');
   follower.deliver('n2', heartbeat({ term: 2 }));
@@ -64,7 +65,7 @@ test('answers to a vote that come when it is over change nothing', (t) => {
   t.is(follower.raft.leader, 'n2');
 });
 
-test('nobody stands who may not, also when the leader asks for it', (t) => {
+test("a damaged member or a learner does not start an election, even on the leader's timeoutNow", (t) => {
   const may = core({ logTerms: [1, 1] });
   const damaged = core({ logTerms: [1], repairTo: 2 });
   const learner = core({ id: 'n4', learners: ['n4'], term: 1 });
@@ -76,12 +77,12 @@ test('nobody stands who may not, also when the leader asks for it', (t) => {
     t.is(only(one.deliver('n2', { type: 'timeoutNow', term: 1 }), 'vote').length, votes, one.raft.id);
 });
 
-test('raft §5.1: a leader of an older term that has only heartbeats to send learns of the newer one', (t) => {
+test("raft §5.1: a follower answers a stale leader's heartbeat with the newer term", (t) => {
   const member = core({ term: 5 });
   t.like(only(member.deliver('n2', heartbeat({ term: 4 })), 'appendReply'), [{ to: 'n2', term: 5, rejected: true }]);
 });
 
-test('thesis §6.4.1: a closed link to the leader does not shorten what a lease rests on', (t) => {
+test('thesis §6.4.1: a closed link to the leader does not shorten the election timeout that a lease relies on', (t) => {
   const follower = core({ term: 1, config: { readMode: 'lease', leaseMs: 5 } });
   follower.tick(20);
   follower.deliver('n2', heartbeat({ term: 1 }));
@@ -89,14 +90,14 @@ test('thesis §6.4.1: a closed link to the leader does not shorten what a lease 
   t.deepEqual(follower.tick(9), []);
 });
 
-test('thesis §6.4.1: who was restarted votes for nobody until a lease of before has ended', (t) => {
+test('thesis §6.4.1: a restarted node grants no vote until any earlier lease has expired', (t) => {
   const voter = core({ term: 1, config: { readMode: 'lease', leaseMs: 5 } });
   t.like(only(voter.deliver('n2', vote({ term: 2 })), 'voteReply'), [{ granted: false }]);
   voter.tick(10);
   t.like(only(voter.deliver('n2', vote({ term: 3 })), 'voteReply'), [{ granted: true }]);
 });
 
-test('thesis §6.4.1: a lease does not outlast the office in which it was won', (t) => {
+test("thesis §6.4.1: a lease does not carry over into the same leader's next term", (t) => {
   const one = leader({ config: { readMode: 'lease', leaseMs: 100 } });
   const heard = (): void => {
     one.tick();
@@ -114,7 +115,7 @@ test('thesis §6.4.1: a lease does not outlast the office in which it was won', 
   t.true(one.raft.mayReadUnderLease(1001));
 });
 
-test('a closed link to another member hastens no election', (t) => {
+test('a closed link to a member other than the leader does not bring an election forward', (t) => {
   const follower = core({ term: 1, randomBelow: (bound) => bound - 1 });
   follower.deliver('n2', heartbeat({ term: 1 }));
   follower.do((raft) => raft.unreachable('n3'));
@@ -123,7 +124,7 @@ test('a closed link to another member hastens no election', (t) => {
 
 // ── the log ───────────────────────────────────────────────────────────────────────────────────────
 
-test('A3.15: when the log is cut, a write from before vouches for no more than it did', (t) => {
+test('A3.15: after a truncation, an earlier write marks no more entries as persisted than it contained', (t) => {
   const follower = core({ term: 1 });
   follower.syncs = false;
   follower.deliver('n2', append({ entries: [entry(1, 1)] }));
@@ -135,7 +136,7 @@ test('A3.15: when the log is cut, a write from before vouches for no more than i
   t.is(follower.raft.log.persistedIndex, 2);
 });
 
-test('what one leader appends and another cuts in the same turn does not go to the disk', (t) => {
+test('entries that one leader appends and another truncates in the same turn are not written to disk', (t) => {
   const follower = core({ term: 1 });
   follower.syncs = false;
   follower.deliver(
@@ -152,7 +153,7 @@ test('what one leader appends and another cuts in the same turn does not go to t
   );
 });
 
-test('nor what a snapshot replaces in the same turn', (t) => {
+test('entries that a snapshot replaces in the same turn are not written to disk', (t) => {
   for (const [term, left] of [
     [1, [3]],
     [2, []],
@@ -170,7 +171,7 @@ test('nor what a snapshot replaces in the same turn', (t) => {
   }
 });
 
-test('the log knows how many bytes it holds, whatever was cut, compacted or replaced', (t) => {
+test("the Raft log's byte count stays correct after truncation, compaction and a snapshot install", (t) => {
   const one = core({ term: 1 });
   const { log } = one.raft;
   const texts = (from: number, term: number): ReturnType<typeof entry>[] =>
@@ -187,7 +188,7 @@ test('the log knows how many bytes it holds, whatever was cut, compacted or repl
 
 // ── changes of members ────────────────────────────────────────────────────────────────────────────
 
-test('raft §6: an older entry that is committed ends no joint configuration, and no office', (t) => {
+test('raft §6: committing an earlier entry neither ends a joint configuration nor makes a removed leader step down', (t) => {
   const one = leader();
   one.propose('x');
   one.do((raft) => void raft.proposeConfiguration({ type: 'remove', id: 'n1' }));
@@ -203,7 +204,7 @@ test('raft §6: an older entry that is committed ends no joint configuration, an
   t.is(one.raft.role, 'leader', 'its own removal is not committed');
 });
 
-test('a leader takes no notice of who is no member any more', (t) => {
+test('a leader ignores replies from a removed member', (t) => {
   const one = leader({ learners: ['n4'] });
   one.do((raft) => void raft.proposeConfiguration({ type: 'remove', id: 'n4' }));
   const { currentTerm: term, log } = one.raft;
@@ -212,7 +213,7 @@ test('a leader takes no notice of who is no member any more', (t) => {
   t.is(log.lastIndex, 2);
 });
 
-test('a cluster has up to seven voters and 64 members', (t) => {
+test('a Raft configuration is limited to seven voters and 64 members', (t) => {
   const ids = Array.from({ length: 64 }, (_, i) => `n${i + 1}`);
   const one = leader({ voters: ids.slice(0, 6), learners: ids.slice(6, 63) });
   const change = (wanted: ConfigurationChange): void => {
@@ -228,7 +229,7 @@ test('a cluster has up to seven voters and 64 members', (t) => {
 
 // ── reads ─────────────────────────────────────────────────────────────────────────────────────────
 
-test('raft §8: a read of the moment in which office was lost is not answered in the next', (t) => {
+test('raft §8: a read that arrived as the leader stepped down is not answered in its next term', (t) => {
   const one = leader();
   one.do((raft) => {
     raft.readIndex(1);
@@ -241,7 +242,7 @@ test('raft §8: a read of the moment in which office was lost is not answered in
   t.deepEqual(one.reads, [], 'no entry of the term is committed');
 });
 
-test('reads that were lost with an office leave room for those of the next', (t) => {
+test('reads dropped when a leader steps down do not count against the read limit in its next term', (t) => {
   const one = leader();
   for (let id = 0; id < 10_000; id += 1) one.do((raft) => raft.readIndex(id));
   one.do((raft) => raft.stepDown());
@@ -254,7 +255,7 @@ test('reads that were lost with an office leave room for those of the next', (t)
 
 // ── what the leader knows of the members ──────────────────────────────────────────────────────────
 
-test('a damaged member that might have more than was known is not counted for it', (t) => {
+test("a damaged member's rejection does not raise its matchIndex or the commit index", (t) => {
   const one = leader();
   one.propose('a', 'b', 'c');
   const { matchIndex } = one.raft.progress.get('n3') ?? {};
@@ -265,7 +266,7 @@ test('a damaged member that might have more than was known is not counted for it
   t.is(one.raft.commitIndex, 1);
 });
 
-test('A3.16: nor does a heartbeat commit what the member has and no quorum', (t) => {
+test('A3.16: a heartbeat does not commit an entry that the follower has but a quorum does not', (t) => {
   const one = leader({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'] });
   one.propose('x');
   one.deliver('n2', one.accept(2));
@@ -273,7 +274,7 @@ test('A3.16: nor does a heartbeat commit what the member has and no quorum', (t)
   t.deepEqual([...new Set(only(one.tick(), 'heartbeat').map(({ commitIndex }) => commitIndex))], [1]);
 });
 
-test('the log stays for what a member still needs of it: see neededAfter', (t) => {
+test('neededAfter reports the index after which a follower still needs the log, also during a snapshot', (t) => {
   const one = leader();
   one.propose('a', 'b');
   const needs = (): number => neededAfter(one.raft.progress.get('n3')!);
@@ -287,7 +288,7 @@ test('the log stays for what a member still needs of it: see neededAfter', (t) =
   t.is(needs(), 3, 'its first answer is still to come');
 });
 
-test('the end of a snapshot that was told after its answer changes nothing', (t) => {
+test("a snapshotSent that arrives after the follower's acknowledgement does not change its progress", (t) => {
   const one = leader();
   one.propose('a');
   one.deliver('n2', one.accept(2));
@@ -299,7 +300,7 @@ test('the end of a snapshot that was told after its answer changes nothing', (t)
   t.like(one.raft.progress.get('n3'), known);
 });
 
-test('the end of a snapshot for who is no member, or of a leader deposed, concerns nobody', (t) => {
+test('snapshotSent is ignored for a non-member, and after the leader has stepped down', (t) => {
   const one = leader();
   one.do((raft) => raft.snapshotSent('n9', true));
   one.do((raft) => raft.stepDown());
@@ -309,7 +310,7 @@ test('the end of a snapshot for who is no member, or of a leader deposed, concer
   );
 });
 
-test('an old refusal, told late, takes back nothing that was acknowledged', (t) => {
+test("a stale rejection does not lower a follower's matchIndex", (t) => {
   const one = leader();
   one.propose('a', 'b', 'c');
   one.propose('d');
@@ -317,7 +318,7 @@ test('an old refusal, told late, takes back nothing that was acknowledged', (t) 
   t.like(one.raft.progress.get('n2'), { matchIndex: 4, nextIndex: 5 });
 });
 
-test('a member whose window is full of what was compacted meanwhile gets a snapshot', (t) => {
+test('a follower whose in-flight window is full of since-compacted entries gets a snapshot', (t) => {
   const one = leader({ config: { inflightMessagesMax: 1 } });
   for (const text of ['a', 'b', 'c']) {
     one.propose(text);
@@ -331,19 +332,19 @@ test('a member whose window is full of what was compacted meanwhile gets a snaps
   t.deepEqual(one.snapshotsFor, ['n3']);
 });
 
-test('a member that was given a snapshot is asked what it has, also when nothing follows', (t) => {
+test('a leader probes a follower after sending it a snapshot, even with no further entries to send', (t) => {
   const one = leader();
   one.propose('x');
   one.deliver('n2', one.accept(2));
   one.raft.compact(2);
   one.deliver('n3', one.refuse(2, 0, 0));
   t.deepEqual(one.snapshotsFor, ['n3']);
-  // Its own answer may be lost.
+  // The follower's own reply to the snapshot may be lost.
   const sent = one.do((raft) => raft.snapshotSent('n3', true));
   t.like(only(sent, 'append'), [{ to: 'n3', prevIndex: 2, entries: [] }]);
 });
 
-test('that a leader is known is told, also in a term that was known before', (t) => {
+test('a Ready reports a newly known leader even if the term is unchanged', (t) => {
   const follower = core({ term: 1 });
   follower.raft.receive('n2', heartbeat({ term: 1 }));
   t.deepEqual(follower.raft.ready()?.soft, { role: 'follower', leader: 'n2', term: 1 });
@@ -353,7 +354,7 @@ test('that a leader is known is told, also in a term that was known before', (t)
 
 const resting = { heartbeatTicks: 1, restingHeartbeatTicks: 8 };
 
-/** Of so many ticks, those with heartbeats; these members answer each. */
+/** Returns how many of the next `ticks` ticks send heartbeats. The members in `answering` reply to each. */
 function heartbeatsIn(one: Core, ticks: number, answering = ['n2', 'n3']): number {
   let count = 0;
   for (let i = 0; i < ticks; i += 1) {
@@ -377,14 +378,14 @@ for (const [what, prepare] of [
   ['a read waits', (one) => one.do((raft) => raft.readIndex(1))],
   ['leadership is handed over', (one) => one.do((raft) => raft.transferLeadership('n2'))],
 ] as [string, (one: Core) => unknown][]) {
-  test(`a leader does not rest while ${what}`, (t) => {
+  test(`a leader does not slow down its heartbeats while ${what}`, (t) => {
     const one = leader({ config: { ...resting, electionTimeoutTicks: 50 } });
     prepare(one);
     t.is(heartbeatsIn(one, 40), 40);
   });
 }
 
-test('a leader rests also when a member that is away lacks entries', (t) => {
+test('an idle leader slows down its heartbeats even if an unreachable member lacks entries', (t) => {
   const one = leader({ config: resting });
   one.propose('x');
   one.deliver('n2', one.accept(2));
@@ -397,7 +398,7 @@ for (const [electionTimeoutTicks, apart] of [
   [50, 9],
   [8, 8],
 ] as const)
-  test(`heartbeats at rest come as much later as members wait longer: ${apart} ticks apart, with elections after ${electionTimeoutTicks}`, (t) => {
+  test(`an idle leader sends heartbeats ${apart} ticks apart with an election timeout of ${electionTimeoutTicks} ticks`, (t) => {
     const one = leader({ config: { ...resting, electionTimeoutTicks } });
     heartbeatsIn(one, 3 * apart);
     while (heartbeatsIn(one, 1) === 0);
@@ -407,12 +408,12 @@ for (const [electionTimeoutTicks, apart] of [
     );
   });
 
-test('a leader under leases does not rest: each heartbeat renews them', (t) => {
+test('a leader that uses leases does not slow down its heartbeats, because each one renews the lease', (t) => {
   const one = leader({ config: { ...resting, readMode: 'lease', leaseMs: 5 } });
   t.is(heartbeatsIn(one, 40), 40);
 });
 
-test('a follower waits for as long as its leader has said that it rests', (t) => {
+test('a follower extends its election timeout by the idle period (restTicks) that its leader announced', (t) => {
   const follower = core({ term: 1 });
   follower.deliver('n2', heartbeat({ term: 1, restTicks: 8 }));
   t.deepEqual(follower.tick(17), []);
@@ -420,7 +421,7 @@ test('a follower waits for as long as its leader has said that it rests', (t) =>
   t.is(only(follower.tick(), 'vote').length, 2);
 });
 
-test('as many ticks as nothing happens in may pass at once, for a leader and for who waits', (t) => {
+test('ticksUntilDue returns how many ticks can be skipped, for a leader and for a follower', (t) => {
   const { raft: leading } = leader({ config: { heartbeatTicks: 3 } });
   t.is(leading.ticksUntilDue(), 3);
   leading.tick(2);

@@ -1,4 +1,7 @@
-/** Whom the wire is told to reach, and whom to forget: a member that nobody dials is never caught up. */
+/**
+ * Tests which members' addresses the replica adds to and removes from the peer network. A member that no node dials can
+ * never catch up.
+ */
 import test from 'ava';
 import { encodeConfiguration, leaveJoint, nextConfiguration } from '#src/consensus/raft/configuration.ts';
 import { RaftLog } from '#src/consensus/raft/log.ts';
@@ -28,7 +31,7 @@ function recorded(): { told: Map<string, string>; addresses: Addresses } {
   return { told, addresses: new Addresses({ self: 'n1', setAddress }) };
 }
 
-test('a removal that is not committed takes nobody out of reach: another leader may cut it', (t) => {
+test("a removed learner's address is kept until the removal is committed, because another leader may undo it", (t) => {
   const after = nextConfiguration(before, { type: 'remove', id: 'n4' });
   const log = new RaftLog(undefined, [entry(1, before), entry(2, after)]);
   const { told, addresses } = recorded();
@@ -38,7 +41,7 @@ test('a removal that is not committed takes nobody out of reach: another leader 
   t.deepEqual([...told.keys()], ['n2', 'n3']);
 });
 
-test('a voter that leaves is in reach until the end of its removal is committed', (t) => {
+test("a leaving voter's address is kept until the final configuration is committed", (t) => {
   const joint = nextConfiguration(before, { type: 'remove', id: 'n3' });
   const log = new RaftLog(undefined, [entry(1, before), entry(2, joint), entry(3, leaveJoint(joint))]);
   const { told, addresses } = recorded();
@@ -48,7 +51,7 @@ test('a voter that leaves is in reach until the end of its removal is committed'
   t.deepEqual([...told.keys()], ['n2', 'n4']);
 });
 
-test('a member whose state was replaced by that of the leader reaches who joined meanwhile', async (t) => {
+test("a member whose state was replaced with the leader's learns the addresses of members that joined meanwhile", async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const odd = (await cluster.followers())[0]!.id;

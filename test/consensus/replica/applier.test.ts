@@ -9,10 +9,10 @@ import { createStore } from '#src/consensus/store/store.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
 
-/** Applying takes this long for each KiB of an entry; of a power of two sums are exact. */
+/** The simulated time to apply one KiB of an entry. It is a power of two, so that sums are exact. */
 const MS_PER_KIB = 1 / 16;
 
-/** An applier whose clock goes on by what it applies, one slice a `later`. */
+/** Creates an applier whose clock advances with the bytes it applies. Each callback in `later` runs one time slice. */
 function applierOf(applied: (entries: readonly Entry[]) => void): { applier: Applier; later: (() => void)[] } {
   let now = 0;
   const later: (() => void)[] = [];
@@ -38,7 +38,7 @@ function applierOf(applied: (entries: readonly Entry[]) => void): { applier: App
   return { applier, later };
 }
 
-/** How many entries each slice applied, of `count` with `bytes` each. */
+/** Applies `count` entries of `bytes` each, and returns how many entries each time slice applied. */
 function slicesOf(count: number, bytes: number): number[] {
   const slices: number[] = [];
   const { applier, later } = applierOf((entries) => void slices.push(entries.length));
@@ -48,16 +48,16 @@ function slicesOf(count: number, bytes: number): number[] {
   return slices;
 }
 
-test('a slice ends when its time is over: large entries one by one, small ones within a few', (t) => {
-  // 16 ms each, where 8 ms are a slice.
+test('the applier ends a slice when its time is up, so large entries are applied one per slice and small ones in batches', (t) => {
+  // Each entry takes 16 ms, and a slice is 8 ms.
   t.deepEqual(slicesOf(4, 256 * 1024), [1, 1, 1, 1]);
-  // 5 ms each: the second ends it.
+  // Each entry takes 5 ms, so the second one ends the slice.
   t.deepEqual(slicesOf(5, 80 * 1024), [2, 2, 1]);
-  // 1/16 ms each: 128 fit.
+  // Each entry takes 1/16 ms, so 128 fit in a slice.
   t.deepEqual(slicesOf(300, 1024), [128, 128, 44]);
 });
 
-test('entries that may wait are applied in the next turn, with those that came meanwhile', (t) => {
+test('entries enqueued with mayWait are applied in the next event-loop turn, together with those that arrived meanwhile', (t) => {
   const slices: number[] = [];
   const { applier, later } = applierOf((entries) => void slices.push(entries.length));
   const entryAt = (index: number): Entry => ({ index, term: 1, type: 'command', data: new Uint8Array(1024) });
@@ -70,13 +70,13 @@ test('entries that may wait are applied in the next turn, with those that came m
   t.deepEqual(slices, [2, 1], 'others do not wait');
 });
 
-test('under a load that never lets the queue run empty, entries that were applied are free to go', async (t) => {
+test('the applier does not retain applied entries while its queue is never empty', async (t) => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const { applier, later } = applierOf(() => undefined);
   const seen: WeakRef<Entry>[] = [];
   const entryAt = (index: number): Entry => {
-    // Each is a slice of its own.
+    // Each entry is large enough to fill a slice.
     const entry: Entry = { index, term: 1, type: 'command', data: new Uint8Array(128 * 1024) };
     seen.push(new WeakRef(entry));
     return entry;
@@ -88,14 +88,14 @@ test('under a load that never lets the queue run empty, entries that were applie
     applier.enqueue([entryAt(index)]);
   }
   t.is(applier.waiting, 2);
-  // What a WeakRef was made for lives as long as the turn.
+  // The target of a new WeakRef stays alive until the end of the current event-loop turn.
   await new Promise<void>((resolve) => void setImmediate(resolve));
   collect();
   const held = seen.filter((entry) => entry.deref() !== undefined).length;
   t.true(held < ENTRIES / 2, `${held} of ${ENTRIES} entries are held, ${applier.waiting} wait`);
 });
 
-/** Entries that cost nothing: a slice of them ends by their number. */
+/** Creates no-op entries. They take no time, so a slice of them ends at the entry count limit. */
 const noops = (from: number, to: number): Entry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => ({ index: from + i, term: 1, type: 'noop', data: new Uint8Array() }));
 
@@ -105,7 +105,7 @@ function idle() {
   return { world, applier: new Applier(parts, 0) };
 }
 
-test('after a run of many slices the next entry is applied too', async (t) => {
+test('the applier still applies a new entry after a backlog that took many slices', async (t) => {
   const { world, applier } = idle();
   applier.enqueue(noops(1, 2000));
   t.true(applier.appliedIndex < 2000);
@@ -115,7 +115,7 @@ test('after a run of many slices the next entry is applied too', async (t) => {
   t.is(applier.appliedIndex, 2001);
 });
 
-test('a snapshot that is installed between two slices leaves what follows it', async (t) => {
+test('the applier still applies the entries after a snapshot that was installed between two slices', async (t) => {
   const { world, applier } = idle();
   applier.enqueue(noops(1, 2000));
   applier.skipTo(1900);

@@ -1,4 +1,4 @@
-/** What a replica holds in memory and writes again, whatever is written: the log, the history, the snapshots. */
+/** Checks that a replica's log, history and snapshots stay bounded in memory and on disk under any write load. */
 import test from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { SNAPSHOT_IDLE_BYTES } from '#src/consensus/replica/settings.ts';
@@ -13,7 +13,7 @@ async function write(cluster: Cluster, { replica }: Member, count: number, bytes
 const saved = ({ log }: Member): number[] =>
   log.lines.filter(({ message }) => message === 'snapshot saved').map(({ fields }) => fields?.index as number);
 
-test('what all members have leaves the memory long before it is in a snapshot; a new member gets one of its own', async (t) => {
+test('entries that all members have are dropped from memory before a snapshot, and a new member gets a snapshot on demand', async (t) => {
   const cluster = await new Cluster({ settings: { trailingEntries: 8 } }).up();
   const leader = await cluster.leader();
   await write(cluster, leader, 100);
@@ -28,7 +28,7 @@ test('what all members have leaves the memory long before it is in a snapshot; a
   t.true(await cluster.converged());
   t.is(saved(leader).length, 1);
   t.true(cluster.marks.has('replica: snapshot taken for a member'));
-  // Nothing of what left the memory has left the disk.
+  // The entries that were dropped from memory are still on disk.
   for (const id of ['n1', 'n2', 'n3']) cluster.crash(id);
   for (const id of ['n1', 'n2', 'n3']) await cluster.start(id);
   await cluster.leader();
@@ -42,7 +42,7 @@ test('what all members have leaves the memory long before it is in a snapshot; a
   );
 });
 
-test('a member that is away for a short time gets what it missed from the log', async (t) => {
+test('a briefly unreachable member catches up from the log, without a snapshot', async (t) => {
   const cluster = await new Cluster({ settings: { trailingEntries: 8 } }).up();
   const leader = await cluster.leader();
   const [away] = await cluster.followers();
@@ -54,7 +54,7 @@ test('a member that is away for a short time gets what it missed from the log', 
   t.deepEqual([...cluster.members.values()].flatMap(saved), [], 'no snapshot was needed');
 });
 
-test('a member that is gone holds the log in the memory of its leader for a minute, not until the next snapshot', async (t) => {
+test('a leader keeps log entries in memory for a dead member for one minute, not until the next snapshot', async (t) => {
   const cluster = await new Cluster({ settings: { trailingEntries: 5 } }).up();
   const leader = await cluster.leader();
   const [gone] = await cluster.followers();
@@ -69,7 +69,7 @@ test('a member that is gone holds the log in the memory of its leader for a minu
   t.true(await cluster.converged());
 });
 
-test('under load history is given up by bytes, not only when the next compaction is due', async (t) => {
+test('under load, history is compacted when it exceeds retainBytes, without waiting for the compaction interval', async (t) => {
   const retainBytes = 256 * 1024;
   const cluster = await new Cluster({ settings: { retainBytes, compactionIntervalMs: 60_000 } }).up();
   const leader = await cluster.leader();
@@ -82,7 +82,7 @@ test('under load history is given up by bytes, not only when the next compaction
   t.true(await cluster.converged());
 });
 
-test('members save their snapshots one after the other, for a write needs a majority that is not busy with its disk', async (t) => {
+test("members save snapshots at different times, so that a majority's disks stay available for writes", async (t) => {
   const cluster = await new Cluster({ settings: { snapshotEntries: 90 } }).up();
   const leader = await cluster.leader();
   await write(cluster, leader, 400);
@@ -97,7 +97,7 @@ test('members save their snapshots one after the other, for a write needs a majo
   );
 });
 
-test('when the writes have ended the log is saved, so that the next start is short', async (t) => {
+test('a replica saves a snapshot when it becomes idle after heavy writes, so that its next start is fast', async (t) => {
   const cluster = await new Cluster({ voters: ['n1'] }).up();
   const leader = await cluster.leader();
   await write(cluster, leader, 5, 1_000_000);
@@ -111,7 +111,7 @@ test('when the writes have ended the log is saved, so that the next start is sho
   t.is(saved(leader).length, 1, 'once');
 });
 
-test('what a member promises by a disk that hangs does not pile up: who is not answered asks again', async (t) => {
+test('a follower with a hung disk does not accumulate an unbounded queue of append replies', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500 } }).up();
   const { replica } = await cluster.leader();
   const [slow] = await cluster.followers();
@@ -130,7 +130,7 @@ test('what a member promises by a disk that hangs does not pile up: who is not a
   t.true(answers > 0 && answers < 600, `${answers} answers came at once`);
 });
 
-test('a small disk holds a state of a quarter of it, however much is written: snapshots come while there is space for them', async (t) => {
+test('a small disk holds a state a quarter of its size under any write load, because snapshots are taken before space runs out', async (t) => {
   const cluster = await new Cluster({ voters: ['n1'], diskBytes: 24 * 2 ** 20 }).up();
   const leader = await cluster.leader();
   for (let at = 0; at < 120; at += 1) {

@@ -14,13 +14,13 @@ async function ready(options: { voters?: string[]; mutations?: ReplicaMutation[]
   return cluster;
 }
 
-/** Some writes through any member, so that there is something to compare. */
+/** Writes through any member for `ms`, so that the members have new state to compare. */
 async function busy(cluster: Cluster, ms: number): Promise<void> {
   keepBusy(cluster, ms);
   await cluster.run(ms);
 }
 
-/** A key that nobody writes again. */
+/** Writes a key that is never written again. */
 async function quiet(cluster: Cluster): Promise<void> {
   await cluster.settle(cluster.member('n1').replica.writes.propose([put('still')], WAIT));
   await cluster.run(100);
@@ -41,7 +41,7 @@ function keepBusy(cluster: Cluster, ms: number): void {
 const alarms = (cluster: Cluster): string[] =>
   [...cluster.members.values()].flatMap(({ replica }) => replica.members.status().alarms);
 
-test('after a repair the diverged state is kept aside as well; without room nothing of it stays', async (t) => {
+test('a diverged member keeps a copy of its old log even after an earlier repair, but keeps nothing if the disk lacks space', async (t) => {
   for (const spaceBytes of [Infinity, 100_000]) {
     const cluster = await ready();
     await quiet(cluster);
@@ -63,7 +63,7 @@ test('after a repair the diverged state is kept aside as well; without room noth
   return undefined;
 });
 
-test('equal states are compared without a word; an idle cluster writes no checkpoints', async (t) => {
+test('members with equal states raise no alarm, and an idle cluster writes no checkpoints', async (t) => {
   const cluster = await ready();
   await busy(cluster, 5000);
   t.true(cluster.marks.get('replica: states compared')! >= 3);
@@ -75,7 +75,7 @@ test('equal states are compared without a word; an idle cluster writes no checkp
 });
 
 for (const who of ['follower', 'leader'] as const) {
-  test(`a byte that changes in the memory of the ${who} is found, alarmed, and its state is refilled`, async (t) => {
+  test(`a corrupted byte in the ${who}'s memory is detected and raises STATE_DIVERGED, and the state is replaced`, async (t) => {
     const cluster = await ready();
     await quiet(cluster);
     const leader = await cluster.leader();
@@ -105,7 +105,7 @@ for (const who of ['follower', 'leader'] as const) {
   });
 }
 
-test('a diverged member serves no reads while its state is replaced, and who watched it lists again', async (t) => {
+test('a diverged member serves no reads while its state is replaced, and its watches fail with STORE_COMPACTED', async (t) => {
   const cluster = await ready();
   await quiet(cluster);
   const [odd] = await cluster.followers();
@@ -124,7 +124,7 @@ test('a diverged member serves no reads while its state is replaced, and who wat
   t.is(await cluster.settle(watched), 'STORE_COMPACTED');
 });
 
-test('a leader whose own state is in doubt gives it to nobody', async (t) => {
+test('a diverged leader refuses to send its state to another member', async (t) => {
   const cluster = await ready();
   await quiet(cluster);
   const leader = await cluster.leader();
@@ -137,7 +137,7 @@ test('a leader whose own state is in doubt gives it to nobody', async (t) => {
   await t.throwsAsync(cluster.settle(stream.read()), { message: /replacing its own state/ });
 });
 
-test('a diverged member that is killed knows it in its next life, until a snapshot of the refilled state is saved', async (t) => {
+test('a diverged member remembers its divergence across a restart, until a snapshot of the replaced state is saved', async (t) => {
   const settings = { ...SETTINGS, snapshotEntries: 20 };
   const cluster = await new Cluster({ settings }).up();
   await cluster.until(() => [...cluster.members.values()].every(({ replica }) => replica.store.commandVersion >= 2));
@@ -145,7 +145,7 @@ test('a diverged member that is killed knows it in its next life, until a snapsh
   const [id = '', other = ''] = (await cluster.followers()).map((member) => member.id);
   const isDiverged = (): boolean => cluster.member(id).replica.members.status().diverged;
   const still = (at: string): string => String(cluster.member(at).replica.store.get('still')?.bytes);
-  // As a miscalculation would: its checksums fit, and it is in the snapshots.
+  // Corrupts the value as a computation bug would: its checksum still matches, and it gets into the snapshots.
   cluster.member(id).replica.store.corrupt('still', { sealed: true });
   keepBusy(cluster, 60_000);
   await cluster.until(isDiverged);
@@ -174,7 +174,7 @@ test('a diverged member that is killed knows it in its next life, until a snapsh
   t.is(still(id), still(other));
 });
 
-test('a refilled member that comes to lead gives nobody the snapshot that it made of the diverged state', async (t) => {
+test('a repaired member that becomes leader does not send the snapshot that it took of its diverged state', async (t) => {
   const settings = { checkMs: 1e9, checkEntries: 1e9, snapshotEntries: 20, trailingEntries: 1 };
   const cluster = await new Cluster({ settings }).up();
   await quiet(cluster);
@@ -184,12 +184,12 @@ test('a refilled member that comes to lead gives nobody the snapshot that it mad
   cluster.member(odd).replica.store.corrupt('still', { sealed: true });
   for (let i = 0; i < 50; i += 1) await cluster.settle(leader.replica.writes.propose([put(`k${i}`)], WAIT));
   await cluster.run(500);
-  // As the comparison would have it, for which a third state is needed.
+  // Marks the member as diverged directly, because the real comparison would need a third running member.
   await cluster.settle(writeNote(cluster.member(odd).disk, 'raft/diverged.json', { why: 'been planted' }));
   cluster.crash(odd);
   await cluster.start(odd);
   await cluster.until(() => cluster.marks.has('replica: diverged state refilled'));
-  // Whoever was away hears of the next leader only, and needs a snapshot.
+  // The member that was down can reach only the next leader, and needs a snapshot.
   for (const way of [`${leader.id}>${away}`, `${away}>${leader.id}`]) cluster.network.cut.add(way);
   await cluster.start(away);
   await cluster.settle(leader.replica.members.transferLeadership(odd));
@@ -198,8 +198,8 @@ test('a refilled member that comes to lead gives nobody the snapshot that it mad
   t.is(still(away), still(leader.id));
 });
 
-test('what memory has lost is neither saved nor given: a full leader finds it by the checksums, and is refilled', async (t) => {
-  // No comparison comes: only the snapshot looks at the bytes.
+test('a leader finds memory corruption by checksum while taking a snapshot, neither saves nor sends it, and is repaired', async (t) => {
+  // State comparison is turned off, so only the snapshot verifies the bytes.
   const settings = { checkMs: 1e9, checkEntries: 1e9, snapshotEntries: 50, trailingEntries: 5 };
   const cluster = await new Cluster({ settings }).up();
   await quiet(cluster);
@@ -217,7 +217,7 @@ test('what memory has lost is neither saved nor given: a full leader finds it by
   t.deepEqual(alarms(cluster), []);
 });
 
-test('of two voters the one that lost a byte knows it, and takes the state of the other', async (t) => {
+test("of two voters, the one with a corrupted byte detects that and takes the other's state", async (t) => {
   const cluster = await ready({ voters: ['n1', 'n2'] });
   await quiet(cluster);
   cluster.member('n1').replica.store.corrupt('still');
@@ -226,7 +226,7 @@ test('of two voters the one that lost a byte knows it, and takes the state of th
   t.true(await cluster.converged());
 });
 
-test('the tombstone of a value that has lost a byte is as suspect as the value', async (t) => {
+test('the tombstone of a corrupted value also fails the checksum check', async (t) => {
   const cluster = await ready({ voters: ['n1', 'n2'] });
   await quiet(cluster);
   cluster.member('n1').replica.store.corrupt('still');
@@ -240,7 +240,7 @@ test('the tombstone of a value that has lost a byte is as suspect as the value',
   t.true(await cluster.converged());
 });
 
-test('alone, a node that has lost a byte stops before it saves it; its disk is sound', async (t) => {
+test('a single node with a corrupted byte in memory stops before saving it, and restarts from its intact disk', async (t) => {
   const cluster = await new Cluster({ voters: ['n1'], settings: { snapshotEntries: 50 } }).up();
   await quiet(cluster);
   cluster.member('n1').replica.store.corrupt('still');
@@ -254,10 +254,10 @@ test('alone, a node that has lost a byte stops before it saves it; its disk is s
   t.true(cluster.member('n1').log.lines.some(({ message }) => message === 'snapshot saved'));
 });
 
-test('without a majority nobody is right: an alarm, and nothing is thrown away', async (t) => {
+test('when states differ and no majority agrees, an alarm is raised and no state is discarded', async (t) => {
   const cluster = await ready({ voters: ['n1', 'n2'], mutations: ['non-deterministic-apply'] });
   await quiet(cluster);
-  // Each has written what it has applied: no checksum tells who is wrong.
+  // Each member's checksums match what it applied, so they cannot show which member is wrong.
   cluster.member('n2').replica.store.get('still');
   await busy(cluster, 4000);
   t.regex(alarms(cluster).join(), /no majority agrees/);
@@ -265,7 +265,7 @@ test('without a majority nobody is right: an alarm, and nothing is thrown away',
   t.false(await cluster.converged());
 });
 
-test('A3.21: mutant non-deterministic-apply: the comparison finds an apply that depends on the node', async (t) => {
+test('A3.21: the state comparison detects the planted bug non-deterministic-apply', async (t) => {
   const cluster = await ready({ mutations: ['non-deterministic-apply'] });
   await quiet(cluster);
   cluster.member('n2').replica.store.get('still');

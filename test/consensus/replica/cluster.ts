@@ -1,4 +1,7 @@
-/** Replicas of one group in one process over virtual time, simulated disks and a plain network that can be cut. */
+/**
+ * Runs the replicas of one Raft group in one process, with virtual time, simulated disks and a simple network whose
+ * links can be cut.
+ */
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { CommandRange } from '#src/consensus/store/codec.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
@@ -30,7 +33,7 @@ export type Member = {
   fatal: Fault | undefined;
 };
 
-/** Messages, requests and streams of one node; both directions can be cut. */
+/** The fake Peers port of one node, with messages, requests and streams. Either direction of a link can be cut. */
 class FakePeers implements Peers {
   readonly self: NodeId;
   readonly #network: FakeNetwork;
@@ -101,7 +104,7 @@ class FakePeers implements Peers {
     this.streams.set(method, handle);
   }
 
-  /** What the replica told. Everyone is reachable by name here. */
+  /** The addresses that the replica has set. They are only recorded, since this network reaches every node by name. */
   readonly addresses = new Map<NodeId, string>();
 
   setAddress(name: NodeId, address: string | undefined): void {
@@ -109,7 +112,7 @@ class FakePeers implements Peers {
     else this.addresses.set(name, address);
   }
 
-  /** Round-trip times as the links would have measured them. */
+  /** The round-trip times to report, as if the links had measured them. */
   readonly rtts = new Map<NodeId, number>();
 
   states(): PeerState[] {
@@ -123,7 +126,7 @@ class FakePeers implements Peers {
   }
 }
 
-/** Real frames; their bytes are valid during the call only, as the Network port says. */
+/** Decodes a real frame for `use`. Its bytes are valid only during the call, as the Network port specifies. */
 function opened<T>(frame: Uint8Array, use: (message: unknown) => T): T {
   try {
     return use(decodePeerFrame(frame)[0]![2]);
@@ -176,10 +179,10 @@ class FakeStream implements ByteStream {
   }
 
   onClose(): void {
-    // Nobody here asks.
+    // No code in these tests needs this callback.
   }
 
-  /** The link is gone: also a write that was under way ends. */
+  /** Fails the stream because its link is lost, including any write in progress. */
   die(): void {
     this.#take(() => (this.#dead ??= 'the link was lost'));
     for (const lose of this.#writing) lose();
@@ -205,7 +208,7 @@ class FakeNetwork {
     return this.peers.has(to) && this.peers.has(from) && !this.cut.has(`${from}>${to}`);
   }
 
-  /** The connection of the streams there are is dead, and nobody is told. */
+  /** Makes the existing streams between two nodes stop delivering, without notifying either end. */
   silenceStreams(a: NodeId, b: NodeId): void {
     for (const { ends, near, far } of this.streams)
       if (ends.includes(a) && ends.includes(b)) near.pass = far.pass = () => undefined;
@@ -230,9 +233,9 @@ class FakeNetwork {
     const source = this.peers.get(from);
     if (target === undefined || !this.linked(from, to)) return;
     this.world.after(LATENCY_MS, () => {
-      // To another incarnation, or of one that is gone, nothing is delivered.
+      // Nothing is delivered if the sender or the receiver has crashed or restarted since.
       if (this.peers.get(to) !== target || this.peers.get(from) !== source || !this.linked(from, to)) return;
-      // A process that stands still reads it afterwards.
+      // A paused process receives the message when it resumes.
       target.clock.run(() => act(target));
     });
   }
@@ -249,9 +252,12 @@ export class Cluster {
   readonly #mutations: ReadonlySet<ReplicaMutation>;
   readonly #voters: NodeId[];
   readonly #rules: Partial<RaftRules> | undefined;
-  /** Command versions of the release each node runs at its next start; absent: this program's. */
+  /**
+   * The command versions that each node's release supports at its next start. A node without an entry runs the current
+   * release.
+   */
   readonly releases = new Map<NodeId, CommandRange>();
-  /** Marks hit, by name. */
+  /** How often each coverage mark was hit, by name. */
   readonly marks = new Map<string, number>();
 
   constructor(
@@ -261,7 +267,7 @@ export class Cluster {
       settings?: Partial<ReplicaSettings>;
       mutations?: ReplicaMutation[];
       rules?: Partial<RaftRules>;
-      /** Of each disk; the log then chooses the size of its files. */
+      /** The size of each disk. If it is set, the write-ahead log chooses its own file size. */
       diskBytes?: number;
     } = {},
   ) {
@@ -273,7 +279,7 @@ export class Cluster {
     this.#voters = options.voters ?? ['n1', 'n2', 'n3'];
   }
 
-  /** All voters, started; every one bootstraps with the same configuration. */
+  /** Starts all voters, each bootstrapping with the same configuration. */
   async up(): Promise<this> {
     for (const id of this.#voters) await this.start(id);
     return this;
@@ -320,7 +326,7 @@ export class Cluster {
     return started;
   }
 
-  /** kill -9, by default with a power cut at once. */
+  /** Kills a node as kill -9 does, by default together with a power cut. */
   crash(id: NodeId, how: 'power' | 'process' = 'power'): void {
     const member = this.member(id);
     this.network.peers.delete(id);
@@ -337,7 +343,7 @@ export class Cluster {
         if (cut) this.network.cut.add(way);
         else this.network.cut.delete(way);
       }
-      // A link that loses frames closes; both ends notice.
+      // A link that loses frames is closed, and both ends notice.
       if (cut && other !== id) this.network.disconnect(id, other);
     }
   }
@@ -348,7 +354,7 @@ export class Cluster {
     return member;
   }
 
-  /** Run until it holds, at most `withinMs` of virtual time. */
+  /** Runs until `holds` is true, for at most `withinMs` of virtual time. */
   async until(holds: () => boolean, withinMs = 10_000): Promise<void> {
     const end = this.world.nowMs() + withinMs;
     await drained();
@@ -391,7 +397,7 @@ export class Cluster {
     return [...this.members.values()].filter((member) => member !== leader);
   }
 
-  /** Wait until all running members have applied the same and say whether their states are equal. */
+  /** Waits until all running members have applied the same entries, and returns whether their states are equal. */
   async converged(): Promise<boolean> {
     const all = [...this.members.values()].map(({ replica }) => replica);
     await this.until(() => {

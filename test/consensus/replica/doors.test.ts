@@ -18,7 +18,7 @@ const put = (key: string, size = 1): Transaction => ({
   operations: [{ type: 'put', key, head: new Uint8Array(size), tail: new Uint8Array(0) }],
 });
 
-/** One node's door of writes over a store; the "log" is what the leader took. */
+/** Creates one node's write path over a store. The proposals that the fake leader accepted serve as the log. */
 function writer() {
   const world = createWorld();
   const clock = world.clock();
@@ -71,7 +71,7 @@ function writer() {
   return { world, store, proposals, taken, here, commit, open };
 }
 
-test('the calls of a turn travel as one item and get their own results', async (t) => {
+test('proposals of one event-loop turn are sent as one item, and each gets its own result', async (t) => {
   const { world, store, proposals, taken, commit, open } = writer();
   await open();
   const results = Promise.all([
@@ -91,7 +91,7 @@ test('the calls of a turn travel as one item and get their own results', async (
   t.is(store.revision, 3);
 });
 
-test('A3.20: a proposal lost with its leader is sent to the next one and happens once', async (t) => {
+test('A3.20: a proposal lost with its leader is resent to the next leader and applied once', async (t) => {
   const { world, store, proposals, taken, here, commit, open } = writer();
   await open();
   const result = proposals.propose([put('a')], { deadlineMs: 1000 });
@@ -110,7 +110,7 @@ test('A3.20: a proposal lost with its leader is sent to the next one and happens
   t.is(store.revision, 2);
 });
 
-test('at the deadline it is told whether a write may still happen', async (t) => {
+test('a proposal that misses its deadline reports whether the write may still be applied', async (t) => {
   const { world, proposals, here, open } = writer();
   await open();
   for (const code of ['REPLICA_NOT_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_MESSAGE', 'WIRE_UNREACHABLE']) {
@@ -124,7 +124,7 @@ test('at the deadline it is told whether a write may still happen', async (t) =>
   });
 });
 
-test('a session the store has forgotten is replaced; what was tried once is tried again', async (t) => {
+test('a session that the store has forgotten is replaced, and its pending write is retried', async (t) => {
   const { world, store, proposals, taken, commit, open } = writer();
   await open();
   const result = proposals.propose([put('a')], { deadlineMs: 1000 });
@@ -139,7 +139,7 @@ test('a session the store has forgotten is replaced; what was tried once is trie
   t.like((await result)[0], { ok: true, revisions: [1] });
 });
 
-test('what a snapshot covers is answered from its outcomes', async (t) => {
+test("a proposal covered by an installed snapshot gets its result from the snapshot's stored outcomes", async (t) => {
   const { world, store, proposals, taken, commit, open } = writer();
   await open();
   const result = proposals.propose([put('a')], { deadlineMs: 1000 });
@@ -153,7 +153,7 @@ test('what a snapshot covers is answered from its outcomes', async (t) => {
   t.truthy(commit);
 });
 
-test('the queue and each proposal are bounded', async (t) => {
+test('a proposal that is too large or overflows the queue is rejected', async (t) => {
   const { proposals } = writer();
   const big = [put('a', 3 * 1024 * 1024)];
   await t.throwsAsync(() => proposals.propose(big, { deadlineMs: 10 }), { code: 'REPLICA_TOO_LARGE' });
@@ -164,7 +164,7 @@ test('the queue and each proposal are bounded', async (t) => {
   t.true(ended.every((one) => one.status === 'rejected' && (one.reason as Fault).code === 'REPLICA_STOPPED'));
 });
 
-test('A3.5: readers are joined into rounds that begin after they asked, and wait for the apply', async (t) => {
+test('A3.5: linearizable reads share ReadIndex rounds that start after they arrive, and wait until the index is applied', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const store = createStore();
@@ -224,7 +224,7 @@ test('A3.5: readers are joined into rounds that begin after they asked, and wait
   t.is(await reads.confirm({ type: 'any' }, { deadlineMs: 1 }), store);
 });
 
-test('retention: five minutes or a number of bytes, whichever is less; never below the floor', (t) => {
+test('history is retained for five minutes or a byte limit, whichever is less, and never compacted below the floor', (t) => {
   const samples: RetentionSample[] = [];
   for (const [atMs, revision, writtenBytes] of [
     [0, 10, 100],

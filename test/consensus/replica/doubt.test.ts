@@ -1,4 +1,7 @@
-/** All nodes end under load, and a disk loses its last write: nobody can tell whether it had been acknowledged, but the others. */
+/**
+ * Tests the case where all nodes crash under load and one disk loses its last write. Only the other members can tell
+ * whether that write had been acknowledged.
+ */
 import test from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
@@ -7,7 +10,10 @@ import { Cluster, put, type Member } from './cluster.ts';
 const WAIT = { deadlineMs: 5000 };
 const ALL = ['n1', 'n2', 'n3'];
 
-/** Its last batch does not validate any more, and its front can be read. Before the log has noted that it was synced. */
+/**
+ * Corrupts a member's last batch so that only its beginning is readable, before the log has recorded that it was
+ * synced.
+ */
 async function loseLastWrite(cluster: Cluster, { disk }: Member): Promise<void> {
   const segment = (await cluster.settle(disk.list('raft'))).findLast((name) => name.startsWith('segment-'));
   const file = await cluster.settle(disk.open(`raft/${segment}`));
@@ -15,7 +21,7 @@ async function loseLastWrite(cluster: Cluster, { disk }: Member): Promise<void> 
   disk.flipBit(`raft/${segment}`, bytes.findLastIndex((byte) => byte !== 0) - 1000);
 }
 
-/** A write that the leader and one follower have, and the third lacks; then all are killed. */
+/** Makes a write that only the leader and one follower have, and then kills all nodes. */
 async function killed(options: { doubtMs?: number; losers?: 'one' | 'all'; mutations?: ReplicaMutation[] }): Promise<{
   cluster: Cluster;
   leader: string;
@@ -30,7 +36,7 @@ async function killed(options: { doubtMs?: number; losers?: 'one' | 'all'; mutat
   await cluster.run(500);
   if (losers === 'one') cluster.isolate(third.id);
   await cluster.settle(leader.replica.writes.propose([put('acknowledged', 3000)], WAIT));
-  // The others have it a little later than the leader needs.
+  // The remaining members receive the write slightly after the leader has its quorum.
   await cluster.run(3);
   for (const member of losers === 'all' ? [leader, loser, third] : [loser]) await loseLastWrite(cluster, member);
   for (const id of ALL) cluster.crash(id, 'process');
@@ -41,12 +47,12 @@ async function killed(options: { doubtMs?: number; losers?: 'one' | 'all'; mutat
 const leads = (cluster: Cluster): boolean =>
   [...cluster.members.values()].some(({ replica }) => replica.members.status().role === 'leader');
 
-test('who may have lost an acknowledged write elects nobody without it, and is elected by nobody', async (t) => {
+test('a member that may have lost an acknowledged write neither elects a leader without it nor is elected itself', async (t) => {
   const { cluster, leader, loser, third } = await killed({});
   for (const id of [loser, third]) await cluster.start(id);
   await cluster.run(20_000);
   t.false(leads(cluster), 'the third machine may have it');
-  // Nor is it forgotten when the node is started again.
+  // The member still remembers this after another restart.
   cluster.crash(loser);
   await cluster.start(loser);
   await cluster.run(5000);
@@ -60,7 +66,7 @@ test('who may have lost an acknowledged write elects nobody without it, and is e
   t.false(await cluster.settle(cluster.member(loser).disk.exists('raft/doubt.json')), 'it is settled');
 });
 
-test('taken for a torn write, it is gone without a word: the mutant does what etcd does', async (t) => {
+test('with the planted bug lost-write-taken-for-torn, which behaves like etcd, an acknowledged write is silently lost', async (t) => {
   const { cluster, leader, loser, third } = await killed({ mutations: ['lost-write-taken-for-torn'] });
   for (const id of [loser, third]) await cluster.start(id);
   const { replica } = await cluster.leader();
@@ -70,7 +76,7 @@ test('taken for a torn write, it is gone without a word: the mutant does what et
   t.is(replica.reads.local().range({ from: 'acknowledged', to: 'acknowledged0', ...WHOLE_RANGE }).count, 0);
 });
 
-test('after a power cut each may have a torn write: the cluster comes back by itself, at once', async (t) => {
+test("after a power cut that tears every member's last write, the cluster recovers by itself within seconds", async (t) => {
   const { cluster } = await killed({ losers: 'all' });
   for (const id of ALL) await cluster.start(id);
   const began = cluster.world.nowMs();
@@ -81,7 +87,7 @@ test('after a power cut each may have a torn write: the cluster comes back by it
   t.true(cluster.marks.has('raft: doubt about the last write settled by the others'));
 });
 
-test('a machine that does not come back after the power cut is waited for as long as the settings say', async (t) => {
+test('after a power cut, the members wait doubtMs for a missing machine before they elect a leader without it', async (t) => {
   const { cluster, loser, third } = await killed({ doubtMs: 15_000 });
   for (const id of [loser, third]) await cluster.start(id);
   await cluster.run(12_000);
@@ -100,7 +106,10 @@ test('a machine that does not come back after the power cut is waited for as lon
   );
 });
 
-/** The follower's last write has two entries. The leader has acknowledged the first, and has only that one on its disk. */
+/**
+ * Returns whether an acknowledged entry survives when it is the first of two in a follower's lost last write, and the
+ * leader has only that first entry on disk.
+ */
 async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Promise<boolean> {
   const cluster = await new Cluster({ seed, mutations }).up();
   const leader = await cluster.leader();
@@ -110,7 +119,7 @@ async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Pr
   await cluster.settle(write('before'));
   await cluster.run(500);
   cluster.isolate(third.id);
-  // Three entries reach the follower together: it writes one, and then two at once.
+  // Three entries reach the follower together. It writes one, and then the other two in one batch.
   const send = leader.net.send.bind(leader.net);
   const held: Parameters<typeof send>[] = [];
   leader.net.send = (...message) => void held.push(message);
@@ -134,7 +143,7 @@ async function keepsFirstOfBatch(seed: number, mutations: ReplicaMutation[]): Pr
 }
 
 test('an acknowledged entry survives the loss of a batch whose last entry no disk has', async (t) => {
-  // Who is elected depends on the seed: take the first with which the mistake loses the write.
+  // The election's winner depends on the seed, so use the first seed with which the planted bug loses the write.
   let seed = 1;
   while (seed < 100 && (await keepsFirstOfBatch(seed, ['doubt-ends-with-last-entry']))) seed += 1;
   t.true(seed < 100);

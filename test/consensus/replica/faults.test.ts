@@ -12,7 +12,7 @@ const RUN_MS = 4000;
 const SEEDS = isLong ? [11, 12, 13, 14] : [12];
 const IDS = ['n1', 'n2', 'n3'];
 
-/** Makes a key and counts: what happens twice is counted twice. */
+/** A transaction that writes a key and increments a counter, so that a duplicate execution shows in the count. */
 const once = (key: string): Transaction => ({
   conditions: [],
   operations: [
@@ -23,7 +23,7 @@ const once = (key: string): Transaction => ({
 
 type Findings = { wrong: string[]; acknowledged: number; made: number };
 
-/** One run from a seed; `wrong` says what must not have happened. */
+/** Performs one run from a seed. `wrong` in the result lists the violations. */
 async function simulate(seed: number, mutations: ReplicaMutation[] = []): Promise<Findings> {
   const prng = createPrng(seed);
   const cluster = await new Cluster({
@@ -85,7 +85,7 @@ async function simulate(seed: number, mutations: ReplicaMutation[] = []): Promis
     const leader = [...cluster.members.values()].find(({ replica }) => replica.members.status().role === 'leader')?.id;
     const id = prng.below(2) === 0 && leader !== undefined ? leader : IDS[prng.below(3)]!;
     if (prng.below(8) === 0) {
-      // The power of the whole room, when the disks are behind.
+      // Cuts the power of all nodes while their disks are lagging.
       for (const { disk } of cluster.members.values()) disk.faults.syncDelayMs = 40;
       await cluster.run(60);
       for (const one of cluster.members.keys()) {
@@ -125,7 +125,7 @@ async function simulate(seed: number, mutations: ReplicaMutation[] = []): Promis
 }
 
 for (const seed of SEEDS) {
-  test(`seed ${seed}: crashes, power cuts, partitions and slow disks lose nothing, repeat nothing, tear nothing`, async (t) => {
+  test(`seed ${seed}: no write is lost, repeated or partly applied under crashes, power cuts, partitions and slow disks`, async (t) => {
     const { wrong, acknowledged, made } = await simulate(seed);
     t.deepEqual(wrong, []);
     t.true(acknowledged > 100, `only ${acknowledged} writes of ${made} were acknowledged`);
@@ -134,14 +134,14 @@ for (const seed of SEEDS) {
 }
 
 /**
- * Planted mistakes, which some of this many seeds must find: what the runs above are worth. A whole test run has no-dedup in
- * test/lab/sim/mutations-consensus.test.ts.
+ * The number of seeds within which a planted bug must be found, which shows that the runs above can detect bugs. A
+ * normal test run covers no-dedup in test/lab/sim/mutations-consensus.test.ts.
  */
 const MUTANT_SEEDS_MAX = 10;
 for (const mutation of isLong ? (['no-dedup', 'ack-before-sync'] as const) : []) {
-  test(`a few seeds find the mutant ${mutation}`, async (t) => {
+  test(`the fault simulation finds the planted bug ${mutation} within a few seeds`, async (t) => {
     for (let seed = 11; seed < 11 + MUTANT_SEEDS_MAX; seed++) {
-      // A member that is stuck or dead has found it too. Any other exception is a failure of the harness.
+      // A stuck or dead member also counts as finding the bug. Any other exception is a failure of the harness.
       const wrong = await simulate(seed, [mutation]).then(
         (findings) => findings.wrong,
         (error: unknown) => {

@@ -1,4 +1,4 @@
-/** What a group of replicas promises, each promise by name; and that a planted mistake breaks it. */
+/** Tests each named guarantee of a replica group, and checks that a planted bug breaks it. */
 import test from 'ava';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -15,7 +15,7 @@ import type { Member } from './cluster.ts';
 const WAIT = { deadlineMs: 5000 };
 const ALL = { from: '', to: '\uffff', queueBytesMax: 1024 * 1024 };
 
-/** The disk of the leader hangs under a write; how long it goes on leading, at most `ms`. */
+/** Hangs the leader's disk during a write, and returns how long it remains leader, up to `ms`. */
 async function ledWithHungDisk(ms: number, mutations: ReplicaMutation[] = []): Promise<number> {
   const cluster = await new Cluster({ mutations }).up();
   const leader = await cluster.leader();
@@ -29,13 +29,13 @@ async function ledWithHungDisk(ms: number, mutations: ReplicaMutation[] = []): P
   return cluster.world.nowMs() - began;
 }
 
-test('A3.19: a leader whose disk hangs leads no longer than diskHangMs; its mutant goes on', async (t) => {
+test('A3.19: a leader whose disk hangs steps down after diskHangMs, but not with the planted bug disk-hang-ignored', async (t) => {
   const led = await ledWithHungDisk(4000);
   t.true(led >= 1990 && led <= 2100, `${led} ms, the limit is 2000`);
   t.true((await ledWithHungDisk(4000, ['disk-hang-ignored'])) >= 4000);
 });
 
-test('A3.19: one write of 300 ms costs no leadership and delays nobody else', async (t) => {
+test("A3.19: a single 300 ms disk write causes no leader change and does not delay other members' writes", async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const { term } = leader.replica.members.status();
@@ -54,7 +54,7 @@ test('A3.19: one write of 300 ms costs no leadership and delays nobody else', as
   t.like((await cluster.leader()).replica.members.status(), { term, self: leader.id });
 });
 
-test('A3.19: time in which the process or its machine stood still is not the time of its disk', async (t) => {
+test('A3.19: a pause of the process or its machine does not count as a hanging disk', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
@@ -76,7 +76,7 @@ test('A3.19: time in which the process or its machine stood still is not the tim
   }
 });
 
-test('A3.19: a follower whose disk hangs does not stand; it comes back when the disk does', async (t) => {
+test('A3.19: a follower whose disk hangs starts no election, and catches up when the disk recovers', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500 } }).up();
   const leader = await cluster.leader();
   const [hung] = await cluster.followers();
@@ -108,7 +108,7 @@ async function hangDisk(cluster: Cluster, member: Member): Promise<void> {
   await cluster.run(1000);
 }
 
-test('A3.19: a leader that reaches a majority only with a hung disk makes way for a healthy majority', async (t) => {
+test('A3.19: a leader whose majority depends on a member with a hung disk steps down in favor of a healthy majority', async (t) => {
   const cluster = await new Cluster({ voters: FIVE, settings: { diskHangMs: 500 } }).up();
   const leader = await cluster.leader();
   const [hung, between, ...far] = await cluster.followers();
@@ -119,7 +119,7 @@ test('A3.19: a leader that reaches a majority only with a hung disk makes way fo
   await t.notThrowsAsync(cluster.settle(between!.replica.writes.propose([put('a')], { deadlineMs: 20_000 })));
 });
 
-test('A3.19: a leader stays if the other members have no majority without the hung disk', async (t) => {
+test('A3.19: a leader keeps leading if the other members have no majority without the hung disk either', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500 } }).up();
   const leader = await cluster.leader();
   const { term } = leader.replica.members.status();
@@ -130,7 +130,10 @@ test('A3.19: a leader stays if the other members have no majority without the hu
   t.like(leader.replica.members.status(), { role: 'leader', term });
 });
 
-/** A deposed leader that does not know it yet is asked; what it answers after another has written. */
+/**
+ * Reads at a deposed leader that has not noticed yet, after a new leader has written. Returns the result or the error
+ * code.
+ */
 async function readAtOldLeader(mutations: ReplicaMutation[]): Promise<number | string> {
   const cluster = await new Cluster({ mutations }).up();
   const old = await cluster.leader();
@@ -152,12 +155,15 @@ async function readAtOldLeader(mutations: ReplicaMutation[]): Promise<number | s
   );
 }
 
-test('Raft §8: a linearizable read is never older than what was acknowledged; the mutant stale-read is', async (t) => {
+test('Raft §8: a linearizable read never misses an acknowledged write, except with the planted bug stale-read', async (t) => {
   t.is(await readAtOldLeader([]), 'REPLICA_NO_LEADER');
   t.is(await readAtOldLeader(['stale-read']), 1);
 });
 
-/** A change of members waits on a leader that is cut off, and another entry takes its place. */
+/**
+ * Proposes a membership change on an isolated leader, lets another entry overwrite it, and returns the reported
+ * outcome.
+ */
 async function changeLost(mutations: ReplicaMutation[]): Promise<string> {
   const cluster = await new Cluster({ mutations }).up();
   const old = await cluster.leader();
@@ -179,12 +185,12 @@ async function changeLost(mutations: ReplicaMutation[]): Promise<string> {
   return await cluster.settle(change);
 }
 
-test('A3.20: a change is matched by index and term; the mutant result-by-index-only reports what never was', async (t) => {
+test('A3.20: a membership change is matched by index and term; the planted bug result-by-index-only reports a false success', async (t) => {
   t.is(await changeLost([]), 'REPLICA_OUTCOME_UNKNOWN');
   t.is(await changeLost(['result-by-index-only']), 'done');
 });
 
-test('compaction by size never stops writes and never fills a quota', async (t) => {
+test('compaction by size keeps the history bounded without ever blocking writes', async (t) => {
   const cluster = await new Cluster({
     settings: { retainBytes: 64 * 1024, compactionIntervalMs: 1000, snapshotEntries: 300, trailingEntries: 10 },
   }).up();
@@ -197,13 +203,13 @@ test('compaction by size never stops writes and never fills a quota', async (t) 
     await cluster.run(190);
     for (const one of cluster.members.values()) most = Math.max(most, one.replica.store.historyBytes);
   }
-  // What is retained, and what is written between two samples and two compactions.
+  // The bound is the retained bytes, plus what is written between two samples and two compactions.
   t.true(most < 64 * 1024 + 3 * 60 * 1300, `${most} bytes of history at most, ${60 * 10 * 1024} were written`);
   t.true(replica.store.compactedRevision > 400);
   t.true(await cluster.converged());
 });
 
-test('compaction by age: what is older than retainMs goes, on all nodes alike, while snapshots are taken', async (t) => {
+test('compaction by age removes history older than retainMs on all nodes alike, while snapshots are taken', async (t) => {
   const cluster = await new Cluster({
     settings: { retainMs: 2000, compactionIntervalMs: 500, snapshotEntries: 20, trailingEntries: 2 },
   }).up();
@@ -217,7 +223,7 @@ test('compaction by age: what is older than retainMs goes, on all nodes alike, w
   t.true(await cluster.converged());
 });
 
-test('a quiet kind loses nothing to compaction: on every node, after a restart, and on one that was given a snapshot', async (t) => {
+test('compaction does not expire watches of an unchanged kind on any node, also after a restart or a snapshot install', async (t) => {
   const cluster = await new Cluster({
     settings: { retainMs: 500, compactionIntervalMs: 200, snapshotEntries: 20, trailingEntries: 2 },
   }).up();
@@ -252,7 +258,7 @@ test('a quiet kind loses nothing to compaction: on every node, after a restart, 
   check();
 });
 
-test('etcd #17780: a crash in the midst of compaction takes no revision back', async (t) => {
+test('etcd #17780: a crash during compaction never makes the revision go backwards', async (t) => {
   const cluster = await new Cluster({
     settings: { retainMs: 300, compactionIntervalMs: 200, snapshotEntries: 15, trailingEntries: 1 },
     seed: 7,
@@ -299,7 +305,7 @@ test('a watch resumed on another node after each failover misses and repeats not
   for (let round = 0; round < 4; round++) {
     const leader = await cluster.leader();
     const [writer] = await cluster.followers();
-    // As a client does that was told a revision: it waits until this node has it.
+    // Waits until this node has the bookmarked revision, as a real client does.
     await cluster.settle(writer!.replica.reads.confirm({ type: 'atLeast', revision: bookmark }, WAIT));
     follow(writer!);
     for (let at = 0; at < 15; at++) await cluster.settle(writer!.replica.writes.propose([put(`k${at}`)], WAIT));
@@ -316,7 +322,7 @@ test('a watch resumed on another node after each failover misses and repeats not
   t.is(seen.length, 64);
 });
 
-test('etcd #20221: a read at a future revision waits until it comes, or says that it did not', async (t) => {
+test('etcd #20221: a read at a future revision waits for that revision, or fails with an error that names it', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
@@ -333,7 +339,7 @@ test('etcd #20221: a read at a future revision waits until it comes, or says tha
   );
 });
 
-test('A3.6: lease reads cost no round, and none is answered when the lease is over', async (t) => {
+test('A3.6: lease reads need no heartbeat round, and are not served after the lease has expired', async (t) => {
   const cluster = await new Cluster({ settings: { reads: 'lease' } }).up();
   const leader = await cluster.leader();
   await cluster.settle(leader.replica.writes.propose([put('a')], WAIT));
@@ -351,7 +357,7 @@ test('A3.6: lease reads cost no round, and none is answered when the lease is ov
   });
 });
 
-test('A3.6: where the clock may stand still with its machine, a quorum confirms each read, whatever is set', async (t) => {
+test('A3.6: with a clock that can stop when the machine sleeps, reads use ReadIndex even if leases are configured', async (t) => {
   const cluster = new Cluster();
   const simulated = cluster.world.clock();
   const real = createClock();
@@ -365,7 +371,7 @@ test('A3.6: where the clock may stand still with its machine, a quorum confirms 
   t.is(await readsWith({ ...real, after: (ms, fire) => simulated.after(ms, fire) }), 'index');
 });
 
-test('the election timeout follows slow disks, within bounds, and comes back', async (t) => {
+test('the election timeout grows within bounds while the disk is slow, and returns to normal afterwards', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [slow] = await cluster.followers();

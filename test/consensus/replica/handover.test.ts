@@ -1,10 +1,10 @@
-/** A leader that is stopped in an orderly way hands over: how long nobody can write. */
+/** Tests the leadership transfer of a leader that shuts down cleanly, and how long writes are unavailable. */
 import test from 'ava';
 import { Cluster, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
 
-test('writes go on within 20 ms of the stop of their leader, whichever survivor is asked', async (t) => {
+test("writes through any surviving member resume within 20 ms of the leader's clean stop", async (t) => {
   for (const seed of [1, 2, 3, 4, 5]) {
     const cluster = await new Cluster({ seed }).up();
     const leader = await cluster.leader();
@@ -24,13 +24,14 @@ test('writes go on within 20 ms of the stop of their leader, whichever survivor 
     );
     t.log(seed, took.map((ms) => ms.toFixed(1)).join(' '));
     t.true(Math.max(...took) < 20, `${took.map((ms) => ms.toFixed(1)).join(', ')} ms`);
-    // What waits at the new leader goes with its first entry; in a message of its own it takes more than 5 ms.
+    // A write that waits at the new leader is sent with its first entry. In a separate message it would take more than
+    // 5 ms.
     t.true(Math.min(...took) < 4.5);
     await cluster.settle(stopped);
   }
 });
 
-test('an heir whose process stands still holds up the end of its leader for an election timeout, not for seconds', async (t) => {
+test("a paused transferee delays the leader's stop by an election timeout, not by seconds", async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [heir, other] = await cluster.followers();
@@ -52,7 +53,7 @@ test('when all members stop at once none of them waits for a successor', async (
     await cluster.run(500);
     const began = cluster.world.nowMs();
     const stops: Promise<void>[] = [];
-    // As signals arrive: one after the other, in any order.
+    // The members stop one after the other, as when signals arrive.
     for (const { replica } of cluster.members.values()) {
       stops.push(replica.stop({ transfer: true }));
       await cluster.run(0.2);
@@ -62,13 +63,13 @@ test('when all members stop at once none of them waits for a successor', async (
   }
 });
 
-test('a leader that finds no successor takes writes again at once', async (t) => {
+test('a leader that finds no successor accepts writes again at once', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const others = await cluster.followers();
   await cluster.run(500);
   const handedOver = leader.replica.members.transferLeadership();
-  // They stop, and are not gone yet.
+  // The followers are shutting down but have not exited yet.
   const stops = others.map(({ replica }) => replica.handOver());
   await t.throwsAsync(cluster.settle(handedOver), { code: 'REPLICA_NO_SUCCESSOR' });
   const began = cluster.world.nowMs();
@@ -77,7 +78,7 @@ test('a leader that finds no successor takes writes again at once', async (t) =>
   await cluster.settle(Promise.all(stops));
 });
 
-test('who was not told that a member stops hands over to the next one all the same', async (t) => {
+test("a leader that missed a member's shutdown notice still transfers leadership to another member", async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [heir, other] = await cluster.followers();
@@ -85,19 +86,20 @@ test('who was not told that a member stops hands over to the next one all the sa
   await cluster.settle(heir!.replica.handOver());
   await cluster.run(1);
   cluster.network.cut.clear();
-  // It has as much as the other one, and comes first.
+  // The stopping member's log is as long as the other's, so the leader tries it first.
   await cluster.run(300);
   const before = cluster.world.nowMs();
   t.is(await cluster.settle(leader.replica.members.transferLeadership()), other!.id);
   t.true(cluster.world.nowMs() - before < 50);
 });
 
-test('a member that stops in the moment in which it is asked to lead leaves no gap behind', async (t) => {
+test('writes resume within 50 ms when the transferee stops just as it is told to lead', async (t) => {
   for (const afterMs of [0.6, 2]) {
     const cluster = await new Cluster({ voters: ['n1', 'n2', 'n3', 'n4', 'n5'] }).up();
     const leader = await cluster.leader();
     const [heir, ...others] = await cluster.followers();
-    // As after a restart of each. Followers have nothing to say to each other, and do not hear that the others are back.
+    // Simulates a restart of each follower. Followers exchange no messages, so they do not learn that the others are
+    // back.
     for (const { id } of others) cluster.network.disconnect(heir!.id, id);
     await cluster.run(500);
     const began = cluster.world.nowMs();

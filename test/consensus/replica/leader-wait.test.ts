@@ -1,14 +1,17 @@
-/** How long calls wait for a leader: an election is hidden from them, a lost quorum is told within seconds. */
+/**
+ * Tests how long calls wait for a leader: an election is invisible to them, but a lost quorum is reported within
+ * seconds.
+ */
 import test from 'ava';
 import { LEADERLESS_MS, LEADERLESS_WAIT_MS, LeaderWait } from '#src/consensus/replica/consensus/leader-wait.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { Cluster } from './cluster.ts';
 import { put } from './cluster.ts';
 
-/** As the API server gives them. */
+/** The deadline that the API server uses. */
 const LONG = { deadlineMs: 30_000 };
 
-test('calls that wait for a leader which does not come end long before their deadline, and nothing of them is proposed', async (t) => {
+test('calls on a node without a quorum fail long before their deadline, and their writes are never proposed', async (t) => {
   const cluster = await new Cluster().up();
   const [lonely] = await cluster.followers();
   await cluster.settle(lonely!.replica.writes.propose([put('before')], LONG));
@@ -30,7 +33,7 @@ test('calls that wait for a leader which does not come end long before their dea
 
   const late = lonely!.replica.writes.propose([put('late')], LONG);
   late.catch(() => (ended += 1));
-  // An idle leader is heard five times a second.
+  // An idle leader sends five heartbeats a second.
   await cluster.run(LEADERLESS_WAIT_MS - 600);
   t.is(ended, 2, 'whoever comes later waits a moment, too');
   cluster.isolate(lonely!.id, false);
@@ -38,7 +41,7 @@ test('calls that wait for a leader which does not come end long before their dea
   t.is(lonely!.replica.reads.local().get('lost'), undefined);
 });
 
-test('where a majority is heard an election may take as long as the settings say', (t) => {
+test('LeaderWait waits the full leaderWaitMs for an election while a majority is reachable', (t) => {
   const { clock, move } = byHand();
   const voters = ['n1', 'n2', 'n3'];
   const isQuorum = (isThere: (id: string) => boolean) => voters.filter(isThere).length >= 2;
@@ -56,7 +59,7 @@ test('where a majority is heard an election may take as long as the settings say
   t.false(isOver());
 });
 
-test('where members wait long before they ask for votes, a silence of two such waits says that no majority is there', (t) => {
+test('with long election timeouts, LeaderWait concludes that there is no majority after two timeouts without messages', (t) => {
   const { clock, move } = byHand();
   const isQuorum = (isThere: (id: string) => boolean) => ['n1', 'n2', 'n3'].filter(isThere).length >= 2;
   const leaderWait = new LeaderWait({ clock, self: 'n1', leaderWaitMs: 60_000, electionMsMax: () => 3000, isQuorum });
@@ -71,7 +74,7 @@ test('where members wait long before they ask for votes, a silence of two such w
   t.true(isOver());
 });
 
-test('a shorter time in the settings counts, too', (t) => {
+test('LeaderWait honors a leaderWaitMs that is shorter than its default wait', (t) => {
   const { clock, move } = byHand();
   const leaderWait = new LeaderWait({
     clock,

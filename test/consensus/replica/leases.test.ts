@@ -33,7 +33,7 @@ async function run(cluster: Cluster, member: Member, ...operations: Operation[])
   return (await cluster.settle(member.replica.writes.propose([of(...operations)], WAIT)))[0]!;
 }
 
-test('keys live as long as their lease is kept alive; then they go together, in one transaction watchers see as one', async (t) => {
+test('keys exist while their lease is kept alive, and are then deleted together in one transaction', async (t) => {
   const { cluster, leader } = await ready();
   const [follower] = await cluster.followers();
   t.like(await run(cluster, follower!, grant('l', 2000), put('b', 'l'), put('a', 'l'), put('c')), { ok: true });
@@ -65,7 +65,7 @@ test('keys live as long as their lease is kept alive; then they go together, in 
   t.true(await cluster.converged());
 });
 
-test('a new leader gives every lease its full time again', async (t) => {
+test('a new leader restarts the full TTL of every lease', async (t) => {
   const { cluster, leader } = await ready();
   await run(cluster, leader, grant('l', 3000), put('a', 'l'));
   await cluster.run(2500);
@@ -78,7 +78,7 @@ test('a new leader gives every lease its full time again', async (t) => {
   t.true(await cluster.converged());
 });
 
-test('a leader that comes back to office gives them their full time too', async (t) => {
+test('a former leader that is elected again also restarts the full TTL of every lease', async (t) => {
   const { cluster, leader } = await ready();
   const [other] = await cluster.followers();
   await run(cluster, leader, grant('l', 3000), put('a', 'l'));
@@ -90,7 +90,7 @@ test('a leader that comes back to office gives them their full time too', async 
   t.true(cluster.world.nowMs() - took > 2700, `gone after ${cluster.world.nowMs() - took} ms`);
 });
 
-test('one lease after the other runs out, not only the first', async (t) => {
+test('leases with different TTLs each expire in turn', async (t) => {
   const { cluster, leader } = await ready();
   await run(cluster, leader, grant('l', 1000), put('a', 'l'), grant('m', 2000), put('b', 'm'));
   await cluster.until(() => leader.replica.store.get('a') === undefined);
@@ -99,7 +99,7 @@ test('one lease after the other runs out, not only the first', async (t) => {
   t.pass();
 });
 
-test('leases that run out together are revoked by as many as one proposal takes', async (t) => {
+test('leases that expire together are revoked in batches of LEASE_REVOKES_MAX', async (t) => {
   const world = createWorld();
   const store = createStore();
   const transactions = Array.from({ length: 2 * LEASE_REVOKES_MAX }, (_, at) => of(grant(`l${at}`, 1000)));
@@ -123,7 +123,7 @@ test('leases that run out together are revoked by as many as one proposal takes'
   t.deepEqual(revoked, [LEASE_REVOKES_MAX]);
 });
 
-test('leases survive restart and snapshots, with their keys', async (t) => {
+test('a lease and its attached keys survive a restart of all nodes', async (t) => {
   const { cluster, leader } = await ready();
   await run(cluster, leader, grant('l', 60_000), put('a', 'l'));
   for (const id of ['n1', 'n2', 'n3']) cluster.crash(id);
@@ -133,12 +133,16 @@ test('leases survive restart and snapshots, with their keys', async (t) => {
   t.is(again.replica.store.get('a'), undefined);
 });
 
-/** A leader is cut off until its leases look expired to it and its revoke waits; the lease is kept alive elsewhere. */
+/**
+ * Isolates a leader as it proposes to revoke an expired lease, which is then kept alive through the new leader. Returns
+ * whether the lease's key survives.
+ */
 async function cutOff(mutations: ReplicaMutation[]): Promise<boolean> {
   const { cluster, leader } = await ready(mutations);
   const [other] = await cluster.followers();
   await run(cluster, leader, grant('l', 1000), put('a', 'l'));
-  // In the moment of its proposal, so that nobody hears of it: it waits here, and is sent again when this node is back.
+  // Isolates the leader just as it proposes the revoke, so that no other node receives it. The revoke is resent when
+  // this node returns.
   await cluster.until(() => cluster.marks.has('replica: lease revoke proposed'), 3000);
   cluster.isolate(leader.id);
   await cluster.until(
@@ -150,10 +154,10 @@ async function cutOff(mutations: ReplicaMutation[]): Promise<boolean> {
   return other!.replica.store.get('a') !== undefined;
 }
 
-test('A3.22: the revoke of a leader of before, sent again in a new term, is refused by its fence', async (t) => {
+test("A3.22: a former leader's lease revoke that is resent in a new term is rejected by its fence", async (t) => {
   t.true(await cutOff([]));
 });
 
-test('mutant old-leader-revoke: without the fence a living lease is revoked', async (t) => {
+test('with the planted bug old-leader-revoke, which has no fence, a live lease is revoked', async (t) => {
   t.false(await cutOff(['old-leader-revoke']));
 });

@@ -1,4 +1,7 @@
-/** A machine with so much to do that every turn of the event loop comes late: it is slow, and must do everything. */
+/**
+ * Tests replicas on a machine so overloaded that every event-loop turn is late. They may be slow, but everything must
+ * still work.
+ */
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { Cluster, put } from './cluster.ts';
@@ -12,7 +15,7 @@ async function loaded(lateMs: number, mutations: ReplicaMutation[] = []): Promis
 }
 
 for (const lateMs of [5, 15, 25, 50]) {
-  test(`all is ${lateMs} ms late: the leader stays, a lost one is replaced, a lost quorum is noticed`, async (t) => {
+  test(`with every event ${lateMs} ms late, the leader is stable, a crashed leader is replaced and a lost quorum is detected`, async (t) => {
     const cluster = await loaded(lateMs);
     const { id, replica } = await cluster.leader();
     const { term } = replica.members.status();
@@ -23,13 +26,13 @@ for (const lateMs of [5, 15, 25, 50]) {
     const next = await cluster.leader();
     await cluster.settle(next.replica.writes.propose([put('a')], { deadlineMs: 3000 }));
     cluster.crash([...cluster.members.keys()].find((other) => other !== next.id)!);
-    // Two election timeouts, which slow syncs have stretched, at half the speed.
+    // Allows for two election timeouts, stretched by slow syncs and running at half speed.
     await cluster.until(() => next.replica.raft.role !== 'leader', 5000);
     t.pass();
   });
 }
 
-test('with the mutant late-timers-wait-for-ever no one is elected', async (t) => {
+test('with the planted bug late-timers-wait-for-ever, no leader is elected under load', async (t) => {
   const cluster = await loaded(25, ['late-timers-wait-for-ever']);
   cluster.crash((await cluster.leader()).id);
   await cluster.run(20_000);

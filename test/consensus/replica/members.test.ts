@@ -1,4 +1,4 @@
-/** Changes of members and of leadership (members/), over a core whose every state the test says. */
+/** Tests membership changes and leadership transfers (members/) against a fake Raft core whose state the test sets. */
 import test from 'ava';
 
 import { Members } from '#src/consensus/replica/members/members.ts';
@@ -84,7 +84,7 @@ function ofLeader(progress: ReplicaStatus['progress'] = {}) {
   return { world, now, asked, members: Object.assign(parts, { members }).members };
 }
 
-test('duties of a leader begin when the no-op of its term is applied, and not before (a former leader writes nothing)', (t) => {
+test("onLeadership fires only once the no-op of the leader's own term is applied", (t) => {
   const { members, now } = ofLeader();
   const told: (number | undefined)[] = [];
   members.onLeadership((term) => told.push(term));
@@ -102,13 +102,13 @@ for (const [what, its] of [
   ['lacks entries', { matchIndex: 5, caughtUp: false, lastContactMs: 10 }],
   ['is silent', { matchIndex: 9, caughtUp: true, lastContactMs: 5000 }],
 ] as const) {
-  test(`a learner that ${what} gets no vote`, async (t) => {
+  test(`a learner that ${what} is not promoted`, async (t) => {
     const { members, world } = ofLeader({ n9: its });
     await t.throwsAsync(settle(world, members.promote('n9', { deadlineMs: 200 })), { code: 'REPLICA_LEARNER_BEHIND' });
   });
 }
 
-test('leadership goes to the live voter that has most', async (t) => {
+test('transferLeadership picks the responsive voter with the highest matchIndex', async (t) => {
   const { members, asked, now, world } = ofLeader({
     n2: { matchIndex: 5, caughtUp: true, lastContactMs: 10 },
     n3: { matchIndex: 9, caughtUp: true, lastContactMs: 5000 },
@@ -116,14 +116,14 @@ test('leadership goes to the live voter that has most', async (t) => {
   });
   const done = members.transferLeadership();
   t.deepEqual(asked, ['n2']);
-  // A new term, and nobody is known to lead it yet: neither done nor failed.
+  // A new term has begun without a known leader, so the transfer has neither succeeded nor failed.
   Object.assign(now, { leads: false, term: 6, leader: undefined });
   await runFor(world, 50);
   now.leader = 'n2';
   t.is(await settle(world, done), 'n2');
 });
 
-test('an heir that stops, too, is replaced at once, and nobody is waited for when all stop', async (t) => {
+test('a transferee that is also stopping is replaced at once, and the transfer fails at once if all voters are stopping', async (t) => {
   const { members, asked, now, world } = ofLeader({
     n2: { matchIndex: 9, caughtUp: true, lastContactMs: 10 },
     n3: { matchIndex: 5, caughtUp: true, lastContactMs: 10 },
@@ -141,7 +141,7 @@ test('an heir that stops, too, is replaced at once, and nobody is waited for whe
   await t.throwsAsync(members.transferLeadership('n4'), { code: 'REPLICA_TRANSFER_FAILED' });
 });
 
-test('a transfer that fails leaves another one alone', async (t) => {
+test('a failed leadership transfer does not cancel another that is in progress', async (t) => {
   const { members, asked, now, world } = ofLeader({ n2: { matchIndex: 5, caughtUp: true, lastContactMs: 10 } });
   const done = members.transferLeadership('n2');
   now.gone = ['n4'];
@@ -151,14 +151,14 @@ test('a transfer that fails leaves another one alone', async (t) => {
   t.is(await settle(world, done), 'n2');
 });
 
-test('an heir that does not take over within an election timeout is replaced; the last one is waited for', async (t) => {
+test('a transferee that does not take over within an election timeout is replaced, except for the last candidate', async (t) => {
   const { members, asked, now, world } = ofLeader({
     n2: { matchIndex: 9, caughtUp: true, lastContactMs: 10 },
     n3: { matchIndex: 5, caughtUp: true, lastContactMs: 10 },
   });
   const done = members.transferLeadership();
   for (let i = 0; i < 3; i += 1) {
-    // The core gives up.
+    // The Raft core abandons the transfer.
     now.heir = undefined;
     await runFor(world, 50);
   }
@@ -167,14 +167,14 @@ test('an heir that does not take over within an election timeout is replaced; th
   t.is(await settle(world, done), 'n2', 'whoever it is');
 });
 
-test('a transfer after which the old leader leads again has failed', async (t) => {
+test('a leadership transfer fails if the old leader is elected again', async (t) => {
   const { members, now, world } = ofLeader({ n2: { matchIndex: 5, caughtUp: true, lastContactMs: 10 } });
   const done = members.transferLeadership();
   now.term = 6;
   await t.throwsAsync(settle(world, done), { code: 'REPLICA_TRANSFER_FAILED' });
 });
 
-test('a change that comes to no end is reported as of unknown outcome', async (t) => {
+test('a membership change that never completes fails with REPLICA_OUTCOME_UNKNOWN', async (t) => {
   const { members, now, world } = ofLeader();
   now.changing = true;
   const done = members.remove('n3');

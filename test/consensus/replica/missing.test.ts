@@ -1,4 +1,4 @@
-/** The rule `completes` in whole replicas: a voter's entries arrive while a snapshot is being installed. */
+/** Tests the Raft rule `completes` in real replicas, when a voter's entries arrive during a snapshot install. */
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';
@@ -7,7 +7,10 @@ const WAIT = { deadlineMs: 5000 };
 
 const hasSaved = ({ log }: Member): boolean => log.lines.some(({ message }) => message === 'snapshot saved');
 
-/** The leader dies when it has sent its snapshot, and the other voter's log reaches further back. Returns why the receiver ended. */
+/**
+ * Crashes the leader after it has sent its snapshot, while the other voter's log reaches further back. Returns the
+ * receiver's fatal error, if any.
+ */
 async function endOfReceiver(mutations: ReplicaMutation[]): Promise<string | undefined> {
   const settings = { snapshotEntries: 150, trailingEntries: 45 };
   const cluster = await new Cluster({ seed: 2, settings, mutations, rules: { completes: () => true } }).up();
@@ -31,7 +34,7 @@ async function endOfReceiver(mutations: ReplicaMutation[]): Promise<string | und
   return receiver.fatal?.message;
 }
 
-test('a member takes no entries of a voter while it installs a snapshot', async (t) => {
+test("a member ignores a voter's missing entries while it installs a snapshot", async (t) => {
   t.is(await endOfReceiver([]), undefined);
   t.not(await endOfReceiver(['missing-during-snapshot']), undefined);
 });

@@ -1,4 +1,7 @@
-/** The record that each part of a replica is given (src/consensus/replica/parts.ts), with only what the part under test uses. */
+/**
+ * Builds the dependencies that each component of a replica receives (src/consensus/replica/parts.ts), with only what
+ * the component under test uses.
+ */
 import type { Consensus } from '#src/consensus/replica/consensus/consensus.ts';
 import type { Members } from '#src/consensus/replica/members/members.ts';
 import type { Shared } from '#src/consensus/replica/parts.ts';
@@ -15,14 +18,17 @@ interface Parts extends Shared {
   readonly members: Members;
 }
 
-/** Any part of it, down to single methods. */
+/** A deep partial type, down to single methods. */
 export type Some<T> = T extends (...given: never[]) => unknown
   ? T
   : T extends object
     ? { [Key in keyof T]?: Some<T[Key]> }
     : T;
 
-/** What is given is kept as it is, getters included. A call of anything else fails the test. */
+/**
+ * Completes the given dependencies, which are kept as they are, including getters. Calling anything else fails the
+ * test.
+ */
 export function partsOf(given: Some<Parts>): Parts {
   const parts = {
     mark: ignore,

@@ -1,4 +1,4 @@
-/** Reading, as a caller on a node sees it (reads/reads.ts), with a leader that answers when the test says so. */
+/** Tests reads as a caller on a node sees them (reads/reads.ts), with a fake leader that responds on command. */
 import test from 'ava';
 
 import { Reads } from '#src/consensus/replica/reads/reads.ts';
@@ -10,7 +10,7 @@ import { runFor, settle } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
 import { partsOf } from './parts.ts';
 
-/** Rounds that nobody answers. */
+/** Creates a reader whose ReadIndex rounds get no response. */
 function silent() {
   const world = createWorld();
   const store = createStore();
@@ -31,7 +31,7 @@ function silent() {
   return { world, seen, route, reads: new Reads(parts) };
 }
 
-test('a read that comes after the end is refused with the reason, and does not wait', async (t) => {
+test('a pending read and a later read both fail with REPLICA_STOPPED when the replica stops', async (t) => {
   const { world, reads } = silent();
   const waiting = reads.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   reads.stop(new Fault('REPLICA_STOPPED', 'this replica stopped', 'elsewhere'));
@@ -39,7 +39,7 @@ test('a read that comes after the end is refused with the reason, and does not w
   await t.throwsAsync(reads.confirm({ type: 'linearizable' }, { deadlineMs: 1000 }), { code: 'REPLICA_STOPPED' });
 });
 
-test('however many reads come, and however silent the leader is, few rounds are under way', async (t) => {
+test('at most READ_ROUNDS_MAX ReadIndex rounds are in flight, however many reads wait for an unresponsive leader', async (t) => {
   const { world, seen, reads } = silent();
   for (let at = 0; at < 20; at++) {
     reads.confirm({ type: 'linearizable' }, { deadlineMs: 60_000 }).catch(() => undefined);
@@ -48,7 +48,7 @@ test('however many reads come, and however silent the leader is, few rounds are 
   t.is(seen.rounds, READ_ROUNDS_MAX);
 });
 
-test('a round that failed is followed by another, by itself', async (t) => {
+test('a failed ReadIndex round is retried automatically', async (t) => {
   const { world, route, reads } = silent();
   route.readIndex = () => Promise.reject(new Fault('REPLICA_NO_LEADER', 'nobody leads', 'later'));
   const waiting = reads.confirm({ type: 'linearizable' }, { deadlineMs: 5000 });
@@ -59,7 +59,7 @@ test('a round that failed is followed by another, by itself', async (t) => {
   t.truthy(await settle(world, waiting));
 });
 
-test('a round that a change of leaders has ended is followed by one to the new leader at once', async (t) => {
+test('a ReadIndex round that a leader change aborted is retried with the new leader at once', async (t) => {
   const { world, route, reads } = silent();
   const asked = Promise.withResolvers<number>();
   route.readIndex = () => asked.promise;
@@ -73,12 +73,12 @@ test('a round that a change of leaders has ended is followed by one to the new l
   t.is(world.nowMs(), began);
 });
 
-test('a leader that is cut off knows how old its state is', async (t) => {
+test('an isolated leader reports the growing age of its state', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   await cluster.run(100);
   cluster.isolate(leader.id);
-  // Longer than between two heartbeats at rest, with which a leader looks at the time.
+  // This is longer than the idle heartbeat interval, at which a leader checks the time.
   await cluster.run(300);
   t.is(leader.replica.members.status().role, 'leader');
   t.true((leader.replica.reads.ageMs() ?? 0) > 100, `${leader.replica.reads.ageMs()}`);

@@ -1,4 +1,4 @@
-/** What another member sends or answers may be nonsense; this one goes on, and so does its log. */
+/** Checks that a replica and its log keep working when another member sends invalid requests or responses. */
 import test from 'ava';
 import { encodeItem } from '#src/consensus/store/codec.ts';
 import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
@@ -7,7 +7,7 @@ import { Cluster, put } from './cluster.ts';
 const WAIT = { deadlineMs: 3000 };
 const TIMEOUT = { timeoutMs: 1000 };
 
-test('an item that no replica could decode is refused before it is in the log', async (t) => {
+test('a leader rejects an undecodable proposal before it enters the log', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
@@ -31,7 +31,7 @@ test('an item that no replica could decode is refused before it is in the log', 
   t.true(await cluster.converged());
 });
 
-test('a member that says nothing sensible of its release keeps the command version down, and ends nobody', async (t) => {
+test('a member that reports an invalid release keeps the command version low, and crashes no replica', async (t) => {
   const cluster = new Cluster();
   for (const id of ['n1', 'n2', 'n3']) {
     const { net } = await cluster.start(id);

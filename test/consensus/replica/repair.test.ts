@@ -1,4 +1,7 @@
-/** Disks that lose what was acknowledged: the member says so, is refilled, and nothing is lost or decided without it. */
+/**
+ * Tests disks that lose acknowledged data. The member reports the damage and is repaired, and no data is lost or
+ * decided without it.
+ */
 import test from 'ava';
 import { Cluster, create } from './cluster.ts';
 
@@ -16,7 +19,7 @@ async function write(cluster: Cluster, at: string, from: number, count: number):
 const leaderOf = (cluster: Cluster): string | undefined =>
   [...cluster.members.values()].find(({ replica }) => replica.members.status().role === 'leader')?.id;
 
-test('a member with a damaged log helps elect who has what it lost, is refilled, and then has everything', async (t) => {
+test('a member with a damaged log helps elect a leader that has the lost entries, and is then fully repaired', async (t) => {
   const cluster = await new Cluster({ seed: 3, settings }).up();
   await cluster.until(() => leaderOf(cluster) !== undefined);
   const leader = leaderOf(cluster) ?? '';
@@ -41,7 +44,7 @@ test('a member with a damaged log helps elect who has what it lost, is refilled,
   await write(cluster, leaderOf(cluster) ?? '', 45, 2);
 });
 
-/** A member that does not lead has applied 45 writes, and its snapshot is damaged there while it is down. */
+/** Lets a follower apply 45 writes, stops it, and damages its snapshot at the offsets `at`. */
 async function withDamagedSnapshot(
   at: readonly number[],
 ): Promise<{ cluster: Cluster; leader: string; victim: string }> {
@@ -59,7 +62,7 @@ async function withDamagedSnapshot(
   return { cluster, leader, victim };
 }
 
-test('one wrong byte in a snapshot costs no vote: with another member away there is still a quorum', async (t) => {
+test('a member with one wrong byte in its snapshot is not impaired, so it still forms a quorum while another member is down', async (t) => {
   const { cluster, leader, victim } = await withDamagedSnapshot([60]);
   const other = ['n1', 'n2', 'n3'].find((id) => id !== leader && id !== victim) ?? '';
   cluster.crash(other);
@@ -69,7 +72,7 @@ test('one wrong byte in a snapshot costs no vote: with another member away there
   await write(cluster, leaderOf(cluster) ?? '', 45, 2);
 });
 
-test('a member with a snapshot that cannot be put right gets another one', async (t) => {
+test('a member whose snapshot cannot be corrected receives a new one from the leader', async (t) => {
   const { cluster, leader, victim } = await withDamagedSnapshot([60, 70]);
   const restarted = await cluster.start(victim);
   t.true(restarted.replica.members.status().impaired);
@@ -79,7 +82,7 @@ test('a member with a snapshot that cannot be put right gets another one', async
   t.is(restarted.replica.store.stateHash(), cluster.member(leader).replica.store.stateHash());
 });
 
-test('of two voters the one whose log was damaged lets the other lead, and is refilled', async (t) => {
+test('of two voters, the one with a damaged log elects the other and is repaired', async (t) => {
   const cluster = await new Cluster({ seed: 5, voters: ['n1', 'n2'], settings }).up();
   await cluster.until(() => leaderOf(cluster) !== undefined);
   const leader = leaderOf(cluster) ?? '';
@@ -99,7 +102,7 @@ test('of two voters the one whose log was damaged lets the other lead, and is re
   await write(cluster, victim, 45, 2);
 });
 
-test('what a disk has lost without a trace is not forgotten at a restart: nobody leads without it', async (t) => {
+test('a member remembers across a restart that its disk silently lost entries, so no leader is elected without them', async (t) => {
   const cluster = await new Cluster({ seed: 1, settings }).up();
   const leader = await cluster.leader();
   await write(cluster, leader.id, 0, 5);
@@ -109,7 +112,7 @@ test('what a disk has lost without a trace is not forgotten at a restart: nobody
   cluster.member(liar).disk.faults.lies = true;
   await write(cluster, leader.id, 5, 5);
   cluster.crash(liar);
-  // It hears of what it lacks, and stops again before that comes.
+  // The member learns that it lacks entries, and stops again before it receives them.
   const restarted = await cluster.start(liar);
   const receive = restarted.net.messages.get('raft')!;
   restarted.net.messages.set('raft', (from, message) => {

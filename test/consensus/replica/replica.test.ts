@@ -21,7 +21,7 @@ test('a write through any node is applied by all, and a linearizable read anywhe
   t.true(await cluster.converged());
 });
 
-test('one node alone makes a cluster, and its writes survive a power cut', async (t) => {
+test('a single node forms a cluster, and its writes survive a power cut', async (t) => {
   const cluster = await new Cluster({ voters: ['n1'] }).up();
   const { replica } = await cluster.leader();
   await cluster.settle(replica.writes.propose([put('a'), put('b')], WAIT));
@@ -88,7 +88,7 @@ test('a crash of all nodes loses nothing that was acknowledged', async (t) => {
 });
 
 for (const who of ['follower', 'leader'] as const) {
-  test(`a ${who} that stood still and comes back without the others does not take its state for fresh`, async (t) => {
+  test(`a ${who} that resumes isolated after a long pause does not consider its state fresh`, async (t) => {
     const cluster = await new Cluster().up();
     const { id, clock, replica } = who === 'leader' ? await cluster.leader() : (await cluster.followers())[0]!;
     await cluster.run(1000);
@@ -104,7 +104,7 @@ for (const who of ['follower', 'leader'] as const) {
   });
 }
 
-test('without a leader: reads of any age are served, others and writes say so at their deadline', async (t) => {
+test('without a leader, stale reads are served, and linearizable reads and writes fail at their deadline', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   await cluster.settle(leader.replica.writes.propose([put('a')], WAIT));
@@ -129,7 +129,7 @@ test('without a leader: reads of any age are served, others and writes say so at
   t.is(lonely!.replica.reads.local().get('b'), undefined);
 });
 
-test('a write that was told to be not proposed does not happen later with those that shared its item', async (t) => {
+test('a write reported as not proposed is not applied later together with the other writes of its batch', async (t) => {
   const cluster = await new Cluster().up();
   const [lonely] = await cluster.followers();
   await cluster.settle(lonely!.replica.writes.propose([put('before')], WAIT));
@@ -144,7 +144,7 @@ test('a write that was told to be not proposed does not happen later with those 
   t.truthy(lonely!.replica.reads.local().get('late'));
 });
 
-test('a follower that missed more than the log keeps gets a snapshot; its watches read on', async (t) => {
+test('a follower that is behind the retained log gets a snapshot, and its watches continue', async (t) => {
   const cluster = await new Cluster({ settings: { snapshotEntries: 40, trailingEntries: 5 } }).up();
   const leader = await cluster.leader();
   const [slow] = await cluster.followers();
@@ -160,7 +160,7 @@ test('a follower that missed more than the log keeps gets a snapshot; its watche
     }
   })();
   cluster.isolate(slow!.id);
-  // Until it counts as away: the log would be kept for it.
+  // Waits until the follower counts as unreachable, because the log would otherwise be kept for it.
   await cluster.run(1000);
   for (let at = 0; at < 120; at++)
     await cluster.settle(leader.replica.writes.propose([put(`k${at % 7}`, 20_000)], WAIT));
@@ -213,7 +213,7 @@ test('a learner joins, catches up, is promoted, and is removed again', async (t)
   t.false(replica.members.status().voters.includes('n4'));
 });
 
-test('a learner a few large entries behind has not caught up', async (t) => {
+test('a learner that is a few large entries behind does not count as caught up', async (t) => {
   const cluster = await new Cluster().up();
   const { replica } = await cluster.leader();
   await cluster.start('n4', { joins: true });
@@ -229,13 +229,13 @@ test('a learner a few large entries behind has not caught up', async (t) => {
   await cluster.until(() => caughtUp() === true);
 });
 
-test('a transfer is done when another leads, and names it; a leader that only lost its quorum has failed', async (t) => {
+test('transferLeadership returns the new leader, and fails if the old leader merely lost its quorum', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const [heir, other] = await cluster.followers();
   t.is(await cluster.settle(leader.replica.members.transferLeadership(heir!.id)), heir!.id);
   t.is((await cluster.leader()).id, heir!.id);
-  // Without a word: no link closes.
+  // Cuts the links silently, without closing them.
   for (const { id } of [leader, other!]) {
     cluster.network.cut.add(`${heir!.id}>${id}`);
     cluster.network.cut.add(`${id}>${heir!.id}`);
@@ -255,7 +255,7 @@ test('a leader whose links to all others have closed does not wait for a success
   t.is(cluster.world.nowMs(), before);
 });
 
-test('a clean stop hands leadership over at once', async (t) => {
+test('a leader that stops cleanly transfers its leadership at once', async (t) => {
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const before = cluster.world.nowMs();
@@ -267,7 +267,7 @@ test('a clean stop hands leadership over at once', async (t) => {
   await t.throwsAsync(() => leader.replica.writes.propose([put('a')], WAIT), { code: 'REPLICA_STOPPED' });
 });
 
-test('after a clean stop the log knows of everything acknowledged that it is committed', async (t) => {
+test('after a clean stop the stored commit index covers every acknowledged write', async (t) => {
   const cluster = await new Cluster({ voters: ['n1'] }).up();
   const { replica } = await cluster.leader();
   for (const key of ['a', 'b', 'c']) await cluster.settle(replica.writes.propose([put(key)], WAIT));
@@ -279,7 +279,7 @@ test('after a clean stop the log knows of everything acknowledged that it is com
   t.is(hardState.commitIndex, lastIndex);
 });
 
-test('A3.19: a leader whose disk hangs gives up; a failed sync stops the replica for good', async (t) => {
+test('A3.19: a leader whose disk hangs steps down, and a failed sync stops the replica permanently', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500 } }).up();
   const leader = await cluster.leader();
   leader.disk.faults.syncDelayMs = 100_000;
@@ -296,11 +296,11 @@ test('A3.19: a leader whose disk hangs gives up; a failed sync stops the replica
   t.is(victim!.fatal!.code, 'REPLICA_FAILED');
 });
 
-test('a full disk stops nothing for good: the leader gives way, and the node goes on when there is space', async (t) => {
+test('a leader with a full disk steps down, and catches up once there is space again', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500, snapshotEntries: 1_000_000 } }).up();
   const leader = await cluster.leader();
   const [writer] = await cluster.followers();
-  // Enough to need new segments, so that the disk is asked for space.
+  // The writes below are large enough to need new log segments, and so more disk space.
   leader.disk.faults.full = true;
   const writes = Array.from({ length: 40 }, (_, at) =>
     writer!.replica.writes.propose([put(`k${at}`, 150_000)], { deadlineMs: 20_000 }),
@@ -317,7 +317,7 @@ test('a full disk stops nothing for good: the leader gives way, and the node goe
   t.notRegex(told.join('\n'), /hangs/i, 'one cause is told');
 });
 
-test('a member whose disk is full says so, and sends at once to another whoever asks it', async (t) => {
+test('a member with a full disk raises DISK_FULL, and rejects reads and writes at once so that clients go elsewhere', async (t) => {
   const cluster = await new Cluster({ settings: { diskHangMs: 500, snapshotEntries: 1_000_000 } }).up();
   const leader = await cluster.leader();
   const [full] = await cluster.followers();
@@ -353,7 +353,7 @@ test('a large state stretches the election timeout on every member', async (t) =
   for (const member of cluster.members.values()) t.is(member.replica.members.status().electionMs, 360);
 });
 
-test('long round trips to a majority stretch the election timeout within its bound; one far member does not', async (t) => {
+test('long round trips to a majority stretch the election timeout within its bound, but one distant member does not', async (t) => {
   const cluster = await new Cluster({ settings: { electionMs: 250 } }).up();
   const leader = await cluster.leader();
   const electionMs = (): number => leader.replica.members.status().electionMs;

@@ -1,4 +1,4 @@
-/** Sessions of writers: what is remembered of those that are gone, and what is said when one was forgotten. */
+/** Tests writer sessions: what is remembered of dead writers, and the error when a session has been forgotten. */
 import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
@@ -11,7 +11,7 @@ import { partsOf } from './parts.ts';
 
 const WAIT = { deadlineMs: 3000 };
 
-test('the outcomes of a process that is gone are forgotten; who was only idle writes on', async (t) => {
+test('the stored outcomes of dead and idle sessions expire, and an idle writer can still write afterwards', async (t) => {
   const cluster = await new Cluster({ settings: { sessionIdleMs: 1000 } }).up();
   const leader = await cluster.leader();
   const [gone, idle] = await cluster.followers();
@@ -29,7 +29,7 @@ test('the outcomes of a process that is gone are forgotten; who was only idle wr
   t.true(await cluster.converged());
 });
 
-/** One call, tried once; then a snapshot is installed in which its session is unknown. */
+/** Sends one call once, and then installs a snapshot that does not contain its session. */
 async function forgotten({ handedOver }: { handedOver: boolean }): Promise<{ sent: number; fault: string }> {
   const turns: (() => void)[] = [];
   const never = { cancel: () => undefined };
@@ -76,7 +76,7 @@ async function forgotten({ handedOver }: { handedOver: boolean }): Promise<{ sen
   return { sent: sent.flatMap(({ items }) => items).length, fault };
 }
 
-test('a write that a forgotten session may have done is of unknown outcome, and not done again', async (t) => {
+test('a write that a forgotten session may have applied fails with REPLICA_OUTCOME_UNKNOWN and is not retried', async (t) => {
   t.deepEqual(await forgotten({ handedOver: true }), { sent: 1, fault: 'REPLICA_OUTCOME_UNKNOWN' });
   t.deepEqual(await forgotten({ handedOver: false }), { sent: 1, fault: '' });
 });

@@ -1,10 +1,16 @@
-/** A snapshot on its way to a member: goes on where it was cut off, keeps its pace, is believed only as a whole. */
+/**
+ * Checks that a snapshot transfer to a member resumes where it was interrupted, respects its rate limit, and is
+ * installed only when complete.
+ */
 import test from 'ava';
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Cluster, put, type Member } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
-/** Few and large: each write costs more time than its bytes. */
+/**
+ * The number of values in the state. They are few and large, because the number of writes dominates the test's run
+ * time.
+ */
 const VALUES = 26;
 const VALUE_BYTES = 100_000;
 const SETTINGS: Partial<ReplicaSettings> = {
@@ -13,7 +19,7 @@ const SETTINGS: Partial<ReplicaSettings> = {
   snapshotBytesPerSecond: 800_000,
 };
 
-/** A follower that has missed a state of more than two megabytes, back on the network. */
+/** Creates a cluster with a follower that has missed more than two megabytes of state and has just reconnected. */
 async function behind(
   settings: Partial<ReplicaSettings> = SETTINGS,
 ): Promise<{ cluster: Cluster; leader: Member; slow: Member }> {
@@ -21,7 +27,7 @@ async function behind(
   const leader = await cluster.leader();
   const [slow] = await cluster.followers();
   cluster.isolate(slow!.id);
-  // Until it counts as away: the log would be kept for it.
+  // Waits until the follower counts as unreachable, because the log would otherwise be kept for it.
   await cluster.run(1000);
   for (let at = 0; at < VALUES; at += 1)
     await cluster.settle(leader.replica.writes.propose([put(`k${at}`, VALUE_BYTES)], WAIT));
@@ -30,7 +36,7 @@ async function behind(
   return { cluster, leader, slow: slow! };
 }
 
-/** The file in which a snapshot is being received. */
+/** Returns the path and size of the partial snapshot file that a member is receiving. */
 async function receipt(cluster: Cluster, { disk }: Member): Promise<{ path: string; bytes: number } | undefined> {
   const name = (await cluster.settle(disk.list('raft'))).find((one) => one.startsWith('partial-'));
   if (name === undefined) return undefined;
@@ -49,7 +55,7 @@ async function received(cluster: Cluster, member: Member, bytes: number): Promis
 const wentOn = (member: Member): { at: number; bytes: number } | undefined =>
   member.log.lines.find(({ message }) => message === 'resuming an interrupted snapshot transfer')?.fields as never;
 
-test('a receiver that is killed goes on from what it has, also in its next life', async (t) => {
+test('a snapshot transfer resumes from the received bytes after the receiver is killed and restarted', async (t) => {
   const { cluster, slow } = await behind();
   await received(cluster, slow, 600_000);
   cluster.crash(slow.id, 'process');
@@ -62,7 +68,7 @@ test('a receiver that is killed goes on from what it has, also in its next life'
   t.true(await cluster.converged());
 });
 
-test('a link that is cut costs the rest of the way only', async (t) => {
+test('a snapshot transfer resumes from the received bytes after its link is cut', async (t) => {
   const { cluster, leader, slow } = await behind();
   await received(cluster, slow, 600_000);
   cluster.isolate(slow.id);
@@ -74,10 +80,10 @@ test('a link that is cut costs the rest of the way only', async (t) => {
   t.true(await cluster.converged());
 });
 
-test('a leader that falls silent in the middle does not keep the next one from sending its snapshot', async (t) => {
+test("a leader that becomes unresponsive during a snapshot transfer does not block the next leader's transfer", async (t) => {
   const { cluster, leader, slow } = await behind();
   await received(cluster, slow, 300_000);
-  // Cut, and no link is closed: nobody is told.
+  // Cuts the links silently, without closing them.
   for (const other of ['n1', 'n2', 'n3'].filter((id) => id !== leader.id))
     for (const way of [`${leader.id}>${other}`, `${other}>${leader.id}`]) cluster.network.cut.add(way);
   await cluster.until(() => slow.replica.reads.local().get(`k${VALUES - 1}`) !== undefined, 9000);
@@ -86,17 +92,17 @@ test('a leader that falls silent in the middle does not keep the next one from s
   t.true(await cluster.converged());
 });
 
-test('a stream that falls silent is given up, and the same leader tries again', async (t) => {
+test('a stalled snapshot stream is abandoned, and the same leader resumes the transfer', async (t) => {
   const { cluster, leader, slow } = await behind();
   await received(cluster, slow, 300_000);
-  // Streams only: the leader stays leader.
+  // Only the streams stall, so the leader keeps its leadership.
   cluster.network.silenceStreams(leader.id, slow.id);
   await cluster.until(() => slow.replica.reads.local().get(`k${VALUES - 1}`) !== undefined, 30_000);
   t.is((await cluster.leader()).id, leader.id);
   t.true(wentOn(slow) !== undefined);
 });
 
-test('bytes that rotted in the file of the receipt are asked for again', async (t) => {
+test('corrupted bytes in a partial snapshot file are requested again', async (t) => {
   const { cluster, slow } = await behind();
   const path = await received(cluster, slow, 600_000);
   cluster.crash(slow.id, 'process');
@@ -107,7 +113,7 @@ test('bytes that rotted in the file of the receipt are asked for again', async (
   t.true(await cluster.converged());
 });
 
-test('the leader keeps the pace it was told', async (t) => {
+test('a leader limits a snapshot transfer to snapshotBytesPerSecond', async (t) => {
   const durationAt = async (snapshotBytesPerSecond: number): Promise<number> => {
     const { cluster, slow } = await behind({ ...SETTINGS, snapshotBytesPerSecond });
     const startedMs = cluster.world.nowMs();
@@ -121,7 +127,7 @@ test('the leader keeps the pace it was told', async (t) => {
   t.true(quick < 3000, `${quick} ms at 20 MB/s`);
 });
 
-/** Small writes one after the other, until it is told to stop. */
+/** Sends small writes one after the other, until the returned function is called. */
 function writing(cluster: Cluster, { replica }: Member): () => void {
   let writes = 0;
   let stopped = false;
@@ -135,7 +141,7 @@ function writing(cluster: Cluster, { replica }: Member): () => void {
   return () => void (stopped = true);
 }
 
-test('under writes that take a snapshot each second a member comes in by one of them', async (t) => {
+test('a lagging member catches up with a single snapshot, even while the leader takes a new one every second', async (t) => {
   const { cluster, leader, slow } = await behind();
   const stop = writing(cluster, leader);
   const saved = (): number => leader.log.lines.filter(({ message }) => message === 'snapshot saved').length;
@@ -150,7 +156,7 @@ test('under writes that take a snapshot each second a member comes in by one of 
   t.true(await cluster.converged());
 });
 
-test('the log that is kept for a member on its way has a bound', async (t) => {
+test('the log that a leader keeps for a member receiving a snapshot is limited to laggingBytes', async (t) => {
   const { cluster, leader, slow } = await behind({ ...SETTINGS, laggingBytes: 3000 });
   const stop = writing(cluster, leader);
   await received(cluster, slow, 100_000);
@@ -161,7 +167,7 @@ test('the log that is kept for a member on its way has a bound', async (t) => {
   t.true(await cluster.converged());
 });
 
-test('a write that waits for space, and is overtaken by a snapshot that fits into the reserve, is not written behind it', async (t) => {
+test('a log write that waits for disk space is dropped when an installed snapshot supersedes it', async (t) => {
   const settings = { snapshotEntries: 130, trailingEntries: 5, retainMs: 500, compactionIntervalMs: 200 };
   const cluster = await new Cluster({ settings }).up();
   const leader = await cluster.leader();
@@ -170,7 +176,7 @@ test('a write that waits for space, and is overtaken by a snapshot that fits int
     for (let at = 0; at < times; at += 1) await cluster.settle(leader.replica.writes.propose([put('k', bytes)], WAIT));
   };
   await cluster.run(500);
-  // Enough for a small snapshot, too little for a segment of the log.
+  // This space is enough for a small snapshot, but not for a log segment.
   slow!.disk.faults.spaceBytes = 300_000;
   await write(115, VALUE_BYTES);
   t.true(
@@ -194,7 +200,7 @@ test('a write that waits for space, and is overtaken by a snapshot that fits int
   t.true(await cluster.converged(), 'and what is on the disk is whole');
 });
 
-test('a leader whose snapshot was damaged on its disk takes another one for the member that needs it', async (t) => {
+test('a leader whose snapshot file is damaged takes a new snapshot for the member that needs it', async (t) => {
   const { cluster, leader, slow } = await behind();
   const name = (await cluster.settle(leader.disk.list('raft'))).find((one) => /^snapshot-\d+-\d+$/.test(one)) ?? '';
   for (const at of [1_000_000, 1_500_000]) leader.disk.flipBit(`raft/${name}`, at);
@@ -204,9 +210,9 @@ test('a leader whose snapshot was damaged on its disk takes another one for the 
   t.true(await cluster.converged());
 });
 
-test('a leader without room to save the snapshot that a member needs says so, and gives it when there is some', async (t) => {
+test('a leader without space for the snapshot that a member needs raises DISK_FULL, and sends it once there is space', async (t) => {
   const { cluster, leader, slow } = await behind({ ...SETTINGS, snapshotBytesPerSecond: 80_000_000 });
-  // What it has cannot be given.
+  // Damages the existing snapshot, so that the leader has to save a new one.
   const name = (await cluster.settle(leader.disk.list('raft'))).find((one) => /^snapshot-\d+-\d+$/.test(one)) ?? '';
   for (const at of [1_000_000, 1_500_000]) leader.disk.flipBit(`raft/${name}`, at);
   leader.disk.faults.full = true;
@@ -226,7 +232,7 @@ test('a leader without room to save the snapshot that a member needs says so, an
   t.true(await cluster.converged());
 });
 
-test('a member without room for the snapshot that it needs says so, serves nobody meanwhile, and goes on by itself', async (t) => {
+test("a member without space for the leader's snapshot raises DISK_FULL, rejects requests, and resumes once there is space", async (t) => {
   const { cluster, leader, slow } = await behind({ ...SETTINGS, snapshotBytesPerSecond: 80_000_000 });
   slow.disk.faults.full = true;
   await cluster.until(() => slow.replica.members.status().stalled !== undefined);
@@ -252,7 +258,7 @@ test('a member without room for the snapshot that it needs says so, serves nobod
   t.true(leader.replica.members.status().progress[slow.id]?.caughtUp);
 });
 
-test('who stops does not go on saving a snapshot', async (t) => {
+test('a replica that stops abandons the snapshot that it is saving', async (t) => {
   const cluster = await new Cluster({ settings: SETTINGS }).up();
   const leader = await cluster.leader();
   const saved = async (): Promise<string[]> =>

@@ -1,4 +1,4 @@
-/** Traps of docs/developers/raft-traps.md that lie between the core and the node. */
+/** Tests the pitfalls in docs/developers/raft-traps.md that concern the layer between the Raft core and the node. */
 import test from 'ava';
 import { checkedRaft } from '#src/consensus/replica/received.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
@@ -9,7 +9,7 @@ import { decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
 
-test('A3.26: a leader that applies too slowly refuses proposals, for certain, until it has caught up', async (t) => {
+test('A3.26: a leader that applies too slowly rejects proposals without logging them, until it has caught up', async (t) => {
   const world = createWorld();
   let index = 0;
   const consensus = { propose: () => ({ index: (index += 1), term: 1 }), awaits: () => undefined };
@@ -32,7 +32,7 @@ test('A3.26: a leader that applies too slowly refuses proposals, for certain, un
   t.is(await offer(), 'taken');
 });
 
-test('A3.28: indexes and terms travel as numbers up to 2^53 - 1, and nothing above is taken for one', (t) => {
+test('A3.28: indexes and terms up to 2^53 - 1 survive the wire, and larger or non-integer values are rejected', (t) => {
   const overTheWire = (message: unknown): unknown => {
     const [sent] = decodePeerFrame(encodeFrame([['m', 'raft', message]]));
     return sent?.[2];

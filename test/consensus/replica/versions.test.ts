@@ -19,7 +19,7 @@ async function upTo(version: number, cluster: Cluster): Promise<void> {
   );
 }
 
-/** n3 runs the release before, which knows version 1 only. */
+/** Starts a cluster in which n3 runs the previous release, which supports only command version 1. */
 async function mixed(options: { settings?: Partial<ReplicaSettings>; mutations?: ReplicaMutation[] } = {}) {
   const cluster = new Cluster(options);
   cluster.releases.set('n3', V1);
@@ -35,7 +35,7 @@ async function restart(cluster: Cluster, id: string, release: { min: number; max
   await cluster.start(id);
 }
 
-test('the command version rises by itself when the last member runs a release that knows it, and not before', async (t) => {
+test("the cluster's command version rises automatically only once every member's release supports it", async (t) => {
   const cluster = await mixed();
   await cluster.run(5000);
   t.deepEqual(
@@ -62,7 +62,7 @@ test('the command version rises by itself when the last member runs a release th
   t.is(cluster.member('n2').replica.store.leases.size, 1);
 });
 
-test('a downgrade: refused while leases exist, then nodes go back to the older release one by one', async (t) => {
+test('lowering the command version is refused while leases exist, and afterwards nodes can be downgraded one by one', async (t) => {
   const cluster = await new Cluster({ settings: { trailingEntries: 0 } }).up();
   await upTo(NEWEST, cluster);
   const leader = await cluster.leader();
@@ -102,7 +102,7 @@ test('a downgrade: refused while leases exist, then nodes go back to the older r
   );
 });
 
-test('a program that cannot read encrypted values keeps the cluster at version 2, and cannot come back while there are some', async (t) => {
+test('a release without encrypted values keeps the cluster at command version 2, and a downgrade is refused once such values exist', async (t) => {
   const cluster = new Cluster();
   cluster.releases.set('n3', { min: 1, max: 2 });
   await cluster.up();
@@ -122,7 +122,7 @@ test('a program that cannot read encrypted values keeps the cluster at version 2
   t.true(await cluster.converged());
 });
 
-test('a program that is too old for the log stops and says so; nothing is skipped', async (t) => {
+test('a release that is too old for a log entry stops with an error instead of skipping the entry', async (t) => {
   const cluster = await new Cluster().up();
   await upTo(NEWEST, cluster);
   await restart(cluster, 'n3', V1);
@@ -133,7 +133,7 @@ test('a program that is too old for the log stops and says so; nothing is skippe
   );
 });
 
-test('a snapshot of a newer version is refused by a program of version 1: from the leader and from its own disk', async (t) => {
+test('a release of command version 1 rejects a newer snapshot, both from the leader and from its own disk', async (t) => {
   const cluster = await new Cluster({ settings: { snapshotEntries: 20, trailingEntries: 2 } }).up();
   await upTo(NEWEST, cluster);
   const { replica } = await cluster.leader();
@@ -155,7 +155,7 @@ test('a snapshot of a newer version is refused by a program of version 1: from t
   await t.throwsAsync(restart(cluster, follower!.id, V1), { code: 'SNAPSHOT_VERSION', message: /too old/ });
 });
 
-test('mutant apply-skips-unknown-version: an old program that skips entries differs from the others', async (t) => {
+test("with the planted bug apply-skips-unknown-version, an old release's state diverges from the others", async (t) => {
   const cluster = await new Cluster({ mutations: ['apply-skips-unknown-version'] }).up();
   await upTo(NEWEST, cluster);
   await restart(cluster, 'n3', V1);
@@ -164,7 +164,7 @@ test('mutant apply-skips-unknown-version: an old program that skips entries diff
   t.false(await cluster.converged());
 });
 
-test('a write that a lowered command version cannot carry holds up no other, though they were made in one turn', async (t) => {
+test('a write that a lowered command version cannot express fails without delaying the other writes of its batch', async (t) => {
   const cluster = await new Cluster().up();
   await upTo(NEWEST, cluster);
   const leader = await cluster.leader();

@@ -1,4 +1,4 @@
-/** Writing, as a caller on a node sees it (writes/writes.ts), with a leader that the test plays. */
+/** Tests writes as a caller on a node sees them (writes/writes.ts), with a fake leader. */
 import test from 'ava';
 
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
@@ -22,7 +22,9 @@ import { partsOf } from './parts.ts';
 
 const WAIT = { deadlineMs: 5000 };
 
-/** A node with an open session: what it sends, and what it is told. */
+/**
+ * Creates a writer with an open session, and returns the messages it sends and a function that delivers outcomes to it.
+ */
 async function open() {
   const world = createWorld();
   const leader = { id: 'n2', term: 1, known: true, refuses: false };
@@ -61,7 +63,7 @@ async function open() {
   return { world, leader, sent, proposals, call, applied };
 }
 
-test('an outcome of another session with the same sequence is not ours', async (t) => {
+test('a writer ignores the outcome of another session that has the same sequence number', async (t) => {
   const { world, sent, call, applied } = await open();
   t.is(sent.length, 1);
   applied(1, { of: 'another node', revision: 6 });
@@ -69,7 +71,7 @@ test('an outcome of another session with the same sequence is not ours', async (
   t.like((await settle(world, call))[0], { revisions: [7] });
 });
 
-test('what a leader had taken is sent again when it leads in a newer term: its log may have been cut', async (t) => {
+test('a writer resends an accepted proposal when the same leader starts a newer term, because its log may have been truncated', async (t) => {
   const { world, leader, sent, proposals, call, applied } = await open();
   proposals.leaderChanged();
   await runFor(world, 1);
@@ -83,7 +85,7 @@ test('what a leader had taken is sent again when it leads in a newer term: its l
   await settle(world, call);
 });
 
-test('whoever was told that nothing was proposed is right: nothing is, when a leader comes', async (t) => {
+test('a write that failed as not proposed is never sent when a leader appears later', async (t) => {
   const { world, leader, sent, proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -98,7 +100,7 @@ test('whoever was told that nothing was proposed is right: nothing is, when a le
   t.is(sent.length, 1);
 });
 
-test('what a leader had no room for is offered again after a pause, by itself', async (t) => {
+test('a write that an overloaded leader rejected is retried automatically after a pause', async (t) => {
   const { world, leader, sent, proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -117,7 +119,7 @@ test('what a leader had no room for is offered again after a pause, by itself', 
   t.is((await refused).length, 1);
 });
 
-test('what was answered leaves room for more: the bounds are on what waits', async (t) => {
+test("completed writes no longer count against the writer's queue and in-flight limits", async (t) => {
   const { world, proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -139,7 +141,7 @@ for (const [what, count, most] of [
   ['items', 1, IN_FLIGHT_ITEMS_MAX],
   ['transactions', 1000, Math.ceil(IN_FLIGHT_TRANSACTIONS_MAX / 1000)],
 ] as const) {
-  test(`what is in flight is bounded by ${what}`, async (t) => {
+  test(`a writer limits the number of ${what} in flight`, async (t) => {
     const { world, sent, proposals, call, applied } = await open();
     applied(1);
     await call;
@@ -152,7 +154,7 @@ for (const [what, count, most] of [
   });
 }
 
-test('what waits is bounded by calls', async (t) => {
+test('a writer rejects calls beyond QUEUE_CALLS_MAX with REPLICA_OVERLOADED', async (t) => {
   const { proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -161,7 +163,7 @@ test('what waits is bounded by calls', async (t) => {
   await t.throwsAsync(ask(), { code: 'REPLICA_OVERLOADED' });
 });
 
-test('a small write, such as a heartbeat, is taken while large ones fill the queue', async (t) => {
+test('a small write, such as a heartbeat, is accepted while large ones fill the queue', async (t) => {
   const { proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -174,7 +176,7 @@ test('a small write, such as a heartbeat, is taken while large ones fill the que
   await t.throwsAsync(small, { code: 'REPLICA_STOPPED' });
 });
 
-test('calls of one turn share an item, as far as one may hold them', async (t) => {
+test('writes of one event-loop turn share an item, up to ITEM_TRANSACTIONS_MAX transactions', async (t) => {
   const { world, sent, proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -185,7 +187,7 @@ test('calls of one turn share an item, as far as one may hold them', async (t) =
   t.is(itemsOf(sent), 2);
 });
 
-test('nothing is sent so far ahead of what was never answered that the store would forget its sequence', async (t) => {
+test('a writer never sends so far ahead of an unanswered write that the store would forget its sequence number', async (t) => {
   const { world, sent, proposals, call, applied } = await open();
   for (let sequence = 2; sequence < SESSION_WINDOW_SEQUENCES + 10; sequence += 1) {
     proposals.propose([put('b')], WAIT).catch(() => undefined);
@@ -197,7 +199,7 @@ test('nothing is sent so far ahead of what was never answered that the store wou
   await call;
 });
 
-test('what was given up before it was sent takes no room', async (t) => {
+test('writes that timed out before they were sent do not count against the in-flight limit', async (t) => {
   const { world, leader, sent, proposals, call, applied } = await open();
   applied(1);
   await call;
@@ -216,7 +218,7 @@ test('what was given up before it was sent takes no room', async (t) => {
   t.is(itemsOf(sent), rounds);
 });
 
-test('a small write overtakes large ones, which enter the log one after the other', async (t) => {
+test('a small write overtakes queued large ones, which are sent one at a time', async (t) => {
   const { world, sent, proposals, applied } = await open();
   applied(1);
   sent.length = 0;

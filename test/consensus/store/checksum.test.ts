@@ -2,7 +2,7 @@ import test from 'ava';
 import { checksum } from '#src/consensus/store/checksum.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
-test('a bit that changes is noticed, whatever the length and place of the value', (t) => {
+test("the store's checksum detects any flipped bit, at any length and alignment of the value", (t) => {
   const prng = createPrng(3);
   for (const length of [1, 2, 3, 5, 15, 16, 17, 31, 64, 257]) {
     for (const from of [0, 1, 2, 3]) {
@@ -19,7 +19,7 @@ test('a bit that changes is noticed, whatever the length and place of the value'
   }
 });
 
-test('what is written over a value is noticed: a word of another, zeros, a shift', (t) => {
+test("the store's checksum detects a value overwritten with foreign bytes, zeros or shifted content", (t) => {
   const prng = createPrng(5);
   const value = Uint8Array.from({ length: 3000 }, () => prng.below(256));
   const sums = new Set([checksum(value)]);
@@ -35,7 +35,7 @@ test('what is written over a value is noticed: a word of another, zeros, a shift
   t.true(sums.size > 1990);
 });
 
-test('a value has one checksum, alone and anywhere in a shared buffer: replicas compare by it', (t) => {
+test('a value has the same checksum alone and at any offset in a shared buffer, because replicas compare checksums', (t) => {
   const prng = createPrng(7);
   const shared = new Uint8Array(8192);
   const words = new Int32Array(shared.buffer);

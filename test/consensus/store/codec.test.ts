@@ -1,4 +1,7 @@
-/** What is passed over without being decoded is what can be decoded; and what can be decoded can be applied. */
+/**
+ * Checks that the quick validation of an item accepts exactly what can be decoded, and that everything decodable can be
+ * applied.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { checkItem, decodeItem, encodeCommand, encodeItem, versionNeeded } from '#src/consensus/store/codec.ts';
@@ -41,7 +44,7 @@ const succeeds = (act: () => unknown): boolean => {
   }
 };
 
-test('property: an item passes the check exactly when every replica can decode it, whatever bytes were changed', (t) => {
+test('property: a corrupted item passes validation exactly when every replica can decode it', (t) => {
   const change = fc.record({ at: fc.nat(), to: fc.nat(255) });
   let broken = 0;
   fc.assert(
@@ -65,7 +68,7 @@ test('property: an item passes the check exactly when every replica can decode i
   t.true(broken > runs(2000), `${broken} were broken`);
 });
 
-test('property: whatever can be decoded can be applied, and what comes of it saved and read again', (t) => {
+test('property: every decodable command can be applied, and the resulting state survives a snapshot round trip', (t) => {
   fc.assert(
     fc.property(fc.array(fc.tuple(transactions, fc.nat(2000)), { minLength: 1, maxLength: 12 }), (batches) => {
       const store = createStore();

@@ -1,4 +1,7 @@
-/** How far back a watch of one kind may begin: each has its own floor, and none has a silent gap. */
+/**
+ * Tests how far back a watch of one kind may start. Each kind has its own compaction floor, and no watch may silently
+ * miss events.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -34,21 +37,21 @@ class Subject {
     return applied?.outcome.type === 'done' && applied.outcome.results[0]!.ok;
   }
 
-  /** As a leader does; one of an older release does not write the floors. */
+  /** Compacts as a leader does. A leader of an older release does not write the per-kind floors. */
   compact(revision: number, { isOldRelease } = { isOldRelease: false }): void {
     const floors = isOldRelease ? undefined : this.store.floorsThrough(revision);
     if (floors !== undefined) this.transact(floors);
     this.entry({ version: 1, type: 'compact', revision });
   }
 
-  /** As after a restart, or on a node that was given the state. */
+  /** Reloads the store from a snapshot, as after a restart or a snapshot install. */
   reload(): void {
     const next = createStore();
     next.restore(this.store.snapshot().chunks());
     this.store = next;
   }
 
-  /** As after `kontiki snapshot restore`. */
+  /** Replaces the store with a restored one, as after `kontiki snapshot restore`. */
   relive(known: number): void {
     const next = createStore();
     next.restore(this.store.snapshotAfterJump({ known }).chunks());
@@ -56,12 +59,12 @@ class Subject {
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
-  /** Revisions that a watch from there is given; undefined: expired. */
+  /** Returns the revisions that a watch after `afterRevision` receives, or undefined if that revision has expired. */
   async watch(kind: string, afterRevision: number): Promise<number[] | undefined> {
     const got: number[] = [];
     try {
       const watch = this.store.watch({ ...kindRange(kind), afterRevision, queueBytesMax: 1e9 });
-      // A reader that has got everything waits.
+      // `watch.next()` blocks once the reader has received everything.
       const read = async () => await Promise.race([watch.next(), drained()]);
       for (let events = await read(); Array.isArray(events); events = await read())
         got.push(...events.map(({ revision }) => revision));
@@ -74,7 +77,7 @@ class Subject {
   }
 }
 
-test('a kind in which nothing changed never expires; one with a write or a deletion that is given up does', async (t) => {
+test('a watch of an unchanged kind never expires, but one of a kind with a compacted write or deletion does', async (t) => {
   const subject = new Subject();
   subject.run(put('/registry/core/quiet/a'));
   subject.run(put('/registry/core/busy/a'));
@@ -97,7 +100,7 @@ test('a kind in which nothing changed never expires; one with a write or a delet
   }
 });
 
-test('history that a leader of an older release gave up is missing for all, and only that', async (t) => {
+test("history compacted by an older release's leader expires watches of all kinds, but later revisions stay usable", async (t) => {
   const subject = new Subject();
   subject.run(put('/registry/core/quiet/a'));
   const first = subject.store.revision;
@@ -111,7 +114,7 @@ test('history that a leader of an older release gave up is missing for all, and 
   t.deepEqual(await subject.watch('never', second), []);
 });
 
-test('after a restore revisions of the backup hold for quiet kinds, those given out after it do not', async (t) => {
+test("after a restore, the backup's revisions stay valid for watches of unchanged kinds, and later lost revisions do not", async (t) => {
   const subject = new Subject();
   subject.run(put('/registry/core/quiet/a'));
   for (let life = 1; life < 4; life++) {
@@ -129,7 +132,7 @@ test('after a restore revisions of the backup hold for quiet kinds, those given 
   t.true(subject.store.revision > 3 * REVISION_JUMP);
 });
 
-test('the number of floors is bounded: the quietest are forgotten first', async (t) => {
+test('the store keeps at most FLOORS_MAX per-kind floors, and drops those of the longest-unchanged kinds first', async (t) => {
   const subject = new Subject();
   for (let n = 0; n < FLOORS_MAX + 10; n++) subject.run(put(`/registry/many/k${n}/a`));
   subject.compact(subject.store.revision);
@@ -148,7 +151,7 @@ test('the number of floors is bounded: the quietest are forgotten first', async 
   );
 });
 
-test('property: a watch from any revision is refused, or gets everything that happened since', async (t) => {
+test('property: a watch from any revision either is rejected or receives every later event', async (t) => {
   const kinds = ['p', 'q', 'r', 's'];
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ kind: fc.constantFrom('p', 'p', 'p', 'q', 'r'), name: fc.nat(2) }) },

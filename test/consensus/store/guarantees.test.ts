@@ -1,4 +1,4 @@
-/** What the store promises its readers, each promise by name; and that a planted mistake breaks it. */
+/** Tests each named guarantee that the store gives its readers, and checks that a planted bug breaks it. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -47,7 +47,7 @@ class Subject {
   }
 }
 
-/** A client that watches some replica, and goes to another one with what it has seen last. */
+/** A client that watches one replica, and fails over to another from the last revision it has seen. */
 class Client {
   seen: StoreEvent[] = [];
   bookmark = 0;
@@ -60,7 +60,7 @@ class Client {
       const waiting = this.#watch.next();
       const events = await Promise.race([waiting, Promise.resolve().then(() => 'none' as const)]);
       if (events === 'none') {
-        // Nothing yet: end it, as a client that changes its server does.
+        // No event is pending, so the client cancels the watch, as it would when switching servers.
         this.#bookmarked(this.#watch.progress());
         this.#watch.cancel();
         this.#watch = undefined;
@@ -108,7 +108,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ do: 'failover' as const }) },
 );
 
-/** One run of a client over two replicas; what it must never see. */
+/** Runs a client against two replicas, and returns the violations that it observed. */
 async function watched(
   steps: readonly (typeof step extends fc.Arbitrary<infer T> ? T : never)[],
   mutations: StoreMutation[] = [],
@@ -142,7 +142,7 @@ async function watched(
         at = 1 - at;
       }
       if ((await client.turn(replicas[at]!.store, ends)) === 'compacted') {
-        // 410: list and begin anew, at the newest revision.
+        // After a 410 the client lists again and restarts at the newest revision.
         if (client.bookmark >= replicas[at]!.store.compactedRevision) client.wrong.push('expired without need');
         client.seen = [];
         client.bookmark = from = replicas[at]!.store.revision;
@@ -170,7 +170,7 @@ test('watches are ordered, unique, atomic, reliable, resumable and bookmarkable 
   );
 });
 
-test('etcd #15220: a bookmark does not overtake an event that waits; its mutant does', async (t) => {
+test('etcd #15220: a bookmark does not overtake a queued event, except with the planted bug', async (t) => {
   const progressOf = async (mutations: StoreMutation[]): Promise<number> => {
     const subject = new Subject(mutations);
     subject.run(put('a'));
@@ -186,7 +186,7 @@ test('etcd #15220: a bookmark does not overtake an event that waits; its mutant 
   t.is(await progressOf(['bookmark-overtakes-events']), 3);
 });
 
-test('etcd #18089: compaction keeps what lives, and the tombstone at its revision; its mutant drops a key', (t) => {
+test('etcd #18089: compaction keeps live keys and the tombstone at its revision, and the planted bug drops a key', (t) => {
   const left = (mutations: StoreMutation[]): unknown => {
     const subject = new Subject(mutations);
     subject.run(put('a'));
@@ -200,7 +200,7 @@ test('etcd #18089: compaction keeps what lives, and the tombstone at its revisio
   t.is(left(['compaction-drops-live-key']), undefined);
 });
 
-test('etcd #17780: no revision is given out twice after an install, compacted or not; its mutant does', (t) => {
+test('etcd #17780: no revision is reused after a snapshot install, compacted or not, except with the planted bug', (t) => {
   const next = (mutations: StoreMutation[], floor: number): number => {
     const source = new Subject();
     source.run(put('a'));
@@ -218,7 +218,7 @@ test('etcd #17780: no revision is given out twice after an install, compacted or
   t.is(next(['revision-reset-after-install'], 2), 3);
 });
 
-test('etcd #20221: a watch at a revision that is not yet is refused as such, at a compacted one as compacted', (t) => {
+test('etcd #20221: a watch fails with STORE_FUTURE_REVISION for a future revision and STORE_COMPACTED for a compacted one', (t) => {
   const subject = new Subject();
   for (let at = 0; at < 5; at++) subject.run(put('a'));
   subject.compact(3);
@@ -228,7 +228,7 @@ test('etcd #20221: a watch at a revision that is not yet is refused as such, at 
   t.notThrows(() => subject.store.watch({ ...ALL, afterRevision: 5 }));
 });
 
-test('a transaction of many keys reaches every watch whole, also a late and a narrow one', async (t) => {
+test('a transaction of many keys reaches every watch in one batch, including a late watch and one with a narrow range', async (t) => {
   const subject = new Subject();
   const live = subject.store.watch({ ...ALL, afterRevision: 0 });
   const first = live.next();
@@ -242,7 +242,7 @@ test('a transaction of many keys reaches every watch whole, also a late and a na
   t.is(narrow.progress(), 3000);
 });
 
-test('sessions are bounded: the one used longest ago is forgotten, and what it asks again is not executed', (t) => {
+test('beyond SESSIONS_MAX the least recently used session is dropped, and its repeated request is not executed', (t) => {
   const subject = new Subject();
   subject.run(put('a'));
   for (let at = 0; at < SESSIONS_MAX; at++) subject.entry({ version: 1, type: 'openSession', session: `s${at}` });
@@ -255,7 +255,7 @@ test('sessions are bounded: the one used longest ago is forgotten, and what it a
   t.is(subject.store.revision, 1);
 });
 
-test('leases: bounds, attachment moves with the last put, a revoke takes what is attached and nothing else', (t) => {
+test('store leases enforce their limits, a key belongs to the lease of its last put, and a revoke deletes only attached keys', (t) => {
   const subject = new Subject();
   subject.entry({ version: 2, type: 'setVersion', to: 2 });
   const grant = (lease: string, ttlMs = 5000): Operation => ({ type: 'grantLease', lease, ttlMs });
@@ -294,7 +294,7 @@ test('leases: bounds, attachment moves with the last put, a revoke takes what is
   t.throws(() => subject.run(grant('l')), { name: 'AssertionFailure', message: /version 2, the cluster is at 1/ });
 });
 
-test('sessions are bounded: one that is used stays, however long ago it was opened', (t) => {
+test('a recently used session is not evicted, however long ago it was opened', (t) => {
   const subject = new Subject();
   const open = (session: string): unknown => subject.entry({ version: 1, type: 'openSession', session });
   for (let at = 1; at < SESSIONS_MAX; at++) open(`s${at}`);
@@ -303,7 +303,7 @@ test('sessions are bounded: one that is used stays, however long ago it was open
   t.true(subject.run(put('a')).ok);
 });
 
-test('sessions are bounded by results: the window follows what is asked, and keeps more than the newest answer', (t) => {
+test('a session keeps at most SESSION_RESULTS_MAX results, covering its most recent requests', (t) => {
   const subject = new Subject();
   const count = 1000;
   const nothing: Operation = { type: 'addBounded', key: 'c', delta: 0, max: 1 };
@@ -318,7 +318,7 @@ test('sessions are bounded by results: the window follows what is asked, and kee
   t.is(ask(1), 'unknown');
 });
 
-test('a transaction that fails has renewed no lease', (t) => {
+test('a failed transaction does not renew a lease', (t) => {
   const subject = new Subject();
   subject.entry({ version: 2, type: 'setVersion', to: 2 });
   t.true(subject.run({ type: 'grantLease', lease: 'l', ttlMs: 5000 }).ok);
@@ -330,7 +330,7 @@ test('a transaction that fails has renewed no lease', (t) => {
   t.not(renewedAt(), before);
 });
 
-test('nothing is kept for a watch that was cancelled', async (t) => {
+test('a cancelled watch queues no further events', async (t) => {
   const told: string[] = [];
   const store = createStore({ mark: (mark) => told.push(mark) });
   const subject = new Subject([], store);
@@ -342,7 +342,7 @@ test('nothing is kept for a watch that was cancelled', async (t) => {
   t.is(await watch.next(), undefined);
 });
 
-test('a watch of a quiet key outlives an install whose history begins where this replica stood', async (t) => {
+test("a watch of an unchanged key survives a snapshot install whose history starts at this replica's revision", async (t) => {
   const here = new Subject();
   const there = new Subject();
   const waiting = here.store.watch({ ...ALL, from: 'q', afterRevision: 0 }).next();
@@ -354,14 +354,14 @@ test('a watch of a quiet key outlives an install whose history begins where this
   t.like(await waiting, [{ key: 'q', revision: 12 }]);
 });
 
-test('a watch that catches up takes no more at once than its queue holds, and a transaction', async (t) => {
+test('a watch that catches up receives at most its queue size plus one transaction per batch', async (t) => {
   const subject = new Subject();
   for (let at = 0; at < 50; at++) subject.run(put('a'), put('b'));
   const watch = subject.store.watch({ ...ALL, afterRevision: 0, queueBytesMax: 100 });
   t.is((await watch.next())!.length, 2);
 });
 
-test('every mark of the store can be hit', async (t) => {
+test('every coverage mark of the store can be reached', async (t) => {
   const marks = new Set<string>();
   const subject = new Subject([], createStore({ mark: (mark) => marks.add(mark) }));
   const { store } = subject;

@@ -1,4 +1,4 @@
-/** Watches of a replica that gets part of what happens as entries, and part as snapshots. */
+/** Tests watches on a replica that receives some changes as log entries and others as snapshots. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
@@ -12,11 +12,13 @@ const RUNS = isLong ? 200 : 25;
 const KEYS = ['a', 'b', 'c', 'd', 'e'] as const;
 const key = fc.constantFrom(...KEYS);
 
-/** `greedy` readers wait all the time, others take one batch at each `read`. */
+/**
+ * A watch's reader. `greedy` readers are always waiting for events, and the others take one batch at each `read` step.
+ */
 type Reader = { watch: StoreWatch; from: string; to: string; after: number; greedy: boolean; batches: StoreEvent[][] };
 
 const step = fc.oneof(
-  // Large ones, too: a reader gets a whole transaction, whatever its queue holds.
+  // Some writes are large, because a reader must get a whole transaction whatever its queue size.
   { weight: 6, arbitrary: fc.record({ write: fc.array(key, { minLength: 1, maxLength: 4 }), times: fc.nat(3) }) },
   { weight: 3, arbitrary: fc.constant({ apply: true as const }) },
   { weight: 2, arbitrary: fc.constant({ install: true as const }) },
@@ -32,7 +34,7 @@ class Pair {
   readonly source = createStore();
   readonly target = createStore();
   readonly entries: Uint8Array[] = [];
-  /** Revision → number of its transaction. */
+  /** The transaction number of each revision. */
   readonly transactions: number[] = [0];
   readonly events: StoreEvent[] = [];
   readonly readers: Reader[] = [];
@@ -79,7 +81,7 @@ class Pair {
   }
 }
 
-/** Why it ended, if it did. */
+/** The error code with which each reader's watch ended, if it did. */
 const ends = new WeakMap<Reader, string>();
 
 async function follow(reader: Reader): Promise<void> {
@@ -114,7 +116,7 @@ function wrong(pair: Pair, { from, to, after, batches, watch }: Reader, target: 
   return found;
 }
 
-test('property: a watch gets every event once, in order and whole transactions, come they as entries or as snapshots', async (t) => {
+test('property: a watch gets every event once, in order and in whole transactions, whether from entries or snapshots', async (t) => {
   const met = { waiting: 0, expired: 0 };
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
@@ -137,7 +139,7 @@ test('property: a watch gets every event once, in order and whole transactions, 
       }
       pair.apply();
       for (const reader of pair.readers) {
-        // Each has one reader at a time: those that took by hand may have one under way.
+        // Drains the non-greedy readers. A watch allows only one pending read, and they may already have one.
         while (!reader.greedy && !ends.has(reader) && reader.watch.progress() < pair.target.revision) {
           if (reader.batches.length > 1000) break;
           await Promise.race([take(reader).catch(() => false), drained()]);

@@ -1,4 +1,6 @@
-/** What is left of a damaged snapshot: everything but what lies in the damage, and that is named. */
+/**
+ * Checks that salvaging a damaged store snapshot recovers everything outside the damage, and reports what was affected.
+ */
 import test from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -24,7 +26,10 @@ const put = (n: number, value: string): Operation => ({
   tail: text(`","data":"${value.padEnd(200, 'x')}"}`),
 });
 
-/** Half of it below the floor, half in the history; some keys deleted, one counter. */
+/**
+ * Creates a store with half of its data below the compaction floor and half in the history, some deleted keys and one
+ * counter.
+ */
 function filled(): Store {
   const store = createStore();
   store.apply({ index: 1, term: 1, data: encodeCommand({ version: 1, type: 'openSession', session: 's' }) });
@@ -43,7 +48,7 @@ function streamOf(store: Store): Uint8Array {
   return new Uint8Array(Buffer.concat([...store.snapshot().chunks()]));
 }
 
-/** The stream in blocks, those that `damage` changes told as damaged. */
+/** Salvages a snapshot stream in blocks, marking the blocks that `damage` changes as damaged. */
 function salvaged(whole: Uint8Array, damage: (bytes: Uint8Array) => void) {
   const bytes = whole.slice();
   damage(bytes);
@@ -65,7 +70,7 @@ const valuesOf = (store: Store): Map<string, string> =>
       .items.map(({ key, value }) => [key, new TextDecoder().decode(value.bytes)]),
   );
 
-test('of a sound snapshot nothing is lost but its history', (t) => {
+test('salvaging an intact snapshot loses nothing but its history', (t) => {
   const store = filled();
   const { store: copy, lost, doubtful } = salvaged(streamOf(store), () => undefined);
   t.deepEqual([lost, doubtful], [0, []]);
@@ -82,7 +87,7 @@ test('of a sound snapshot nothing is lost but its history', (t) => {
   t.is(copy.get(keyOf(1))?.modRevision, store.revision + 1);
 });
 
-test('one wrong byte anywhere costs a record at most, and what may have changed is named', (t) => {
+test('salvaging a snapshot with one wrong byte loses at most one record, and reports the keys that may have changed', (t) => {
   const store = filled();
   const whole = streamOf(store);
   const before = valuesOf(store);
@@ -93,7 +98,8 @@ test('one wrong byte anywhere costs a record at most, and what may have changed 
     const others = [...before.keys()].filter((key) => after.get(key) !== before.get(key));
     const named = new Set(doubtful);
     const unnamed = others.filter((key) => after.has(key) && !named.has(key));
-    // A write in the history may be lost, or have gone to a key that never was: then the one before it is there.
+    // A write in the history may be lost or redirected to a key that never existed. The key then has its previous
+    // value.
     const strange = doubtful.filter((key) => !before.has(key)).length;
     t.true(unnamed.length <= (lost ?? Infinity) + strange, `byte ${at}: ${unnamed.join(', ')} changed silently`);
     t.true(others.length <= 1, `byte ${at} cost ${others.length} keys`);
@@ -103,9 +109,9 @@ test('one wrong byte anywhere costs a record at most, and what may have changed 
   t.true(changed > 6, `${changed} of the bytes were in values`);
 });
 
-test('a deletion that damage has turned on another key is named', (t) => {
+test('salvage reports a key that a damaged deletion record removed by mistake', (t) => {
   const whole = streamOf(filled());
-  // Behind the writes of it in the stream; 0040 becomes 0041, which is there.
+  // The key's last occurrence in the stream is its deletion. The damage turns 0040 into 0041, which exists.
   const at = Buffer.from(whole).lastIndexOf(keyOf(40)) + keyOf(40).length - 1;
   const { store, doubtful, lost } = salvaged(whole, (bytes) => (bytes[at] = '1'.charCodeAt(0)));
   t.is(lost, 0);
@@ -113,7 +119,7 @@ test('a deletion that damage has turned on another key is named', (t) => {
   t.true(doubtful.includes(keyOf(41)), doubtful.join(' '));
 });
 
-test('a hole of several blocks costs what was in it; without an end nobody knows how much is missing', (t) => {
+test('salvage loses only the records in a hole of several blocks, and reports an unknown loss for a truncated snapshot', (t) => {
   const store = filled();
   const whole = streamOf(store);
   const before = valuesOf(store);

@@ -16,7 +16,7 @@ function write(state: StoreState, key: string, bytes: number, fill: number): voi
   state.prune(10);
 }
 
-test('what is written once among a thousand others does not keep the memory of them all', (t) => {
+test('a long-lived value does not pin the slab memory of the many short-lived values written around it', (t) => {
   const state = emptyState();
   for (let round = 0; round < 150; round += 1) {
     write(state, `pods/${round}`, 3000, round % 251);
@@ -30,7 +30,7 @@ test('what is written once among a thousand others does not keep the memory of t
   }
 });
 
-test('what was written between writes that were taken back does not keep their memory', (t) => {
+test('a small value does not pin the slab memory of rolled-back writes around it', (t) => {
   const state = emptyState();
   const KEPT = 200;
   for (let round = 0; round < KEPT; round += 1) {
@@ -47,7 +47,7 @@ test('what was written between writes that were taken back does not keep their m
   }
 });
 
-test('whatever is put, deleted, undone and compacted, values are what was written, and memory is bounded', (t) => {
+test('values stay intact and slab memory stays bounded under random puts, deletes, undos and compactions', (t) => {
   const prng = createPrng(11);
   const state = emptyState();
   const model = new Map<string, { bytes: number; fill: number }>();
@@ -85,7 +85,7 @@ test('whatever is put, deleted, undone and compacted, values are what was writte
   t.true(state.slabs.heldBytes < 3 * needed + 4 * SLAB_BYTES, `${state.slabs.heldBytes} held, ${needed} needed`);
 });
 
-test('values that stay in the memory of their snapshot are those that were saved, and do not keep all of it', (t) => {
+test("values that point into their snapshot's buffers stay intact, and do not pin all of those buffers", (t) => {
   const prng = createPrng(13);
   const saved = emptyState();
   for (let key = 0; key < 3000; key += 1)
@@ -95,7 +95,7 @@ test('values that stay in the memory of their snapshot are those that were saved
   const reader = new SnapshotReader();
   for (let at = 0; at < snapshot.length;) {
     const length = 1 + prng.below(200_000);
-    // The chunk begins anywhere in its buffer, as one does that was read with what frames it.
+    // The chunk starts at a random offset in its buffer, like one that was read together with its framing.
     const memory = new Uint8Array(8 + length);
     const chunk = memory.subarray(prng.below(8)).subarray(0, Math.min(length, snapshot.length - at));
     chunk.set(snapshot.subarray(at, at + chunk.length));
@@ -104,7 +104,7 @@ test('values that stay in the memory of their snapshot are those that were saved
   }
   const state = reader.finish();
   t.true(bytesOf(state).equals(snapshot));
-  // Each tenth value stays, the others are written anew, and much shorter.
+  // Every tenth value stays, and the others are overwritten with much shorter ones.
   for (let key = 0; key < 3000; key += 1) if (key % 10 !== 0) write(state, `k${key}`, 10, 1);
   for (let more = 0; more < 2 * EVENTS_KEPT; more += 1) write(state, 'other', 10, 1);
   let needed = 0;

@@ -23,7 +23,7 @@ const put = (key: string, head = `${key}@`, tail = '.'): Operation => ({
 const remove = (key: string): Operation => ({ type: 'delete', key });
 const only = (...operations: Operation[]): Transaction => ({ conditions: [], operations });
 
-/** A store with a session open, and short words for entries. */
+/** A store with an open session, and shorthand methods for applying entries. */
 class Subject {
   readonly store: Store;
   index = 0;
@@ -67,7 +67,7 @@ const told = (events: StoreEvent[] | undefined): string[] =>
   );
 const all = { from: '', to: '\uffff', afterRevision: 0, queueBytesMax: QUEUE_BYTES };
 
-test('a value is stored with the decimal revision of its write in the hole', (t) => {
+test('a value is stored with the decimal revision of its write inserted between its head and tail', (t) => {
   const { store, run } = bound(new Subject());
   for (let revision = 1; revision <= 10; revision++) run(put('a', '{"rv":"', '"}'));
   const value = store.get('a')!;
@@ -80,7 +80,7 @@ function bound(subject: Subject) {
   return { store: subject.store, run: subject.run.bind(subject), batch: subject.batch.bind(subject) };
 }
 
-test('every put or deleted key costs one revision, in batch order; other operations cost none', (t) => {
+test('every put or deleted key uses one revision, in batch order, and other operations use none', (t) => {
   const { store, batch } = bound(new Subject());
   const outcome = batch([
     only(put('a'), { type: 'addBounded', key: 'n', delta: 2, max: 3 }, put('b')),
@@ -99,7 +99,7 @@ test('every put or deleted key costs one revision, in batch order; other operati
   t.is(store.counter('n'), 2);
 });
 
-test('transactions of a batch are independent, each is all or nothing', (t) => {
+test('the transactions of a batch are independent, and each is atomic', (t) => {
   const { store, run, batch } = bound(new Subject());
   run(put('old'), { type: 'addBounded', key: 'n', delta: 1, max: 1 });
   const outcome = batch([
@@ -138,7 +138,7 @@ test('transactions of a batch are independent, each is all or nothing', (t) => {
   );
 });
 
-test('raft §8: a repeated sequence gets its first outcome and is not executed; the window slides', (t) => {
+test('raft §8: a repeated sequence number gets its first outcome without being executed again, within a sliding window', (t) => {
   const subject = new Subject();
   const first = subject.batch([only(put('a'))], { sequence: 5 });
   const late = subject.batch([only(put('a'))], { sequence: 3 });
@@ -172,7 +172,7 @@ test('an entry of an unknown version or type stops the replica', (t) => {
   });
 });
 
-test('compaction: reads below the floor fail, at the floor they work, and it never goes back', (t) => {
+test('reads below the compaction floor fail and reads at the floor succeed, and the floor never decreases', (t) => {
   const subject = new Subject();
   const { store } = subject;
   subject.run(put('a'), put('b'), remove('a'), put('c'), put('b'));
@@ -212,7 +212,7 @@ test('A3.23: the tombstone at the compaction revision survives, in snapshots too
   }
 });
 
-test('a watch gets history, then live events, in order and with what was there before', async (t) => {
+test('a watch gets history and then live events, in order and with the previous values', async (t) => {
   const { store, run } = bound(new Subject());
   run(put('a'), put('b'));
   const watch = store.watch({ ...all, from: 'a', to: 'b' });
@@ -229,7 +229,7 @@ test('a watch gets history, then live events, in order and with what was there b
   t.is(store.watches, 0);
 });
 
-test('a waiting reader that is cancelled gets undefined; one too slow gets STORE_WATCH_OVERFLOW, never a gap', async (t) => {
+test('a cancelled watch resolves a pending read with undefined, and a slow reader gets STORE_WATCH_OVERFLOW instead of a gap', async (t) => {
   const { store, run } = bound(new Subject());
   const cancelled = store.watch(all);
   const end = cancelled.next();
@@ -246,7 +246,7 @@ test('a waiting reader that is cancelled gets undefined; one too slow gets STORE
   await t.throwsAsync(() => slow.next(), { code: 'STORE_WATCH_OVERFLOW', message: /after revision 22;/ });
 });
 
-test("catching up goes at the reader's pace in whole transactions, and fails when compaction overtakes it", async (t) => {
+test("a watch catches up at its reader's pace in whole transactions, and fails if compaction overtakes it", async (t) => {
   const subject = new Subject();
   const { store } = subject;
   for (let made = 0; made < 300; made++) subject.run(put('a'), put('b'), put('c'), put('d'), put('e'));
@@ -267,7 +267,7 @@ test("catching up goes at the reader's pace in whole transactions, and fails whe
   await t.throwsAsync(() => late.next(), { code: 'STORE_COMPACTED' });
 });
 
-test('watches survive the installation of a snapshot, or end where its history begins too late', async (t) => {
+test('watches survive a snapshot install, or fail with STORE_COMPACTED if its history starts too late', async (t) => {
   const source = new Subject();
   source.run(put('a'), put('b'), put('a'));
   const target = source.copy();
@@ -284,7 +284,7 @@ test('watches survive the installation of a snapshot, or end where its history b
   await t.throwsAsync(lost, { code: 'STORE_COMPACTED' });
 });
 
-test('watches of a state that was not that of the cluster end, whether they wait or not, and claim nothing of the new one', async (t) => {
+test('replacing a diverged state ends all of its watches, waiting or not, without reporting progress in the new state', async (t) => {
   const source = new Subject();
   source.run(put('a'), put('b'));
   const target = source.copy();
@@ -316,7 +316,7 @@ function counted(key: string, looks: { count: number }): string {
   return { [Symbol.toPrimitive]: toPrimitive } as unknown as string;
 }
 
-test('after an install the history is gone through once, not once a watch', async (t) => {
+test('after a snapshot install the history is scanned once, not once per watch', async (t) => {
   const WATCHES = 100;
   const EVENTS = 2000;
   const source = new Subject();
@@ -336,7 +336,7 @@ test('after an install the history is gone through once, not once a watch', asyn
     (await Promise.all(waiting)).map((events) => told(events).length),
     Array.from(waiting, () => 1),
   );
-  // … and who gets it all gets it in pieces.
+  // A watch of all keys receives the history in several batches.
   const pieces = [await first];
   while (everything.progress() < EVENTS) pieces.push(await everything.next());
   t.deepEqual(
@@ -346,7 +346,7 @@ test('after an install the history is gone through once, not once a watch', asyn
   t.is(pieces.length, 2);
 });
 
-test('a page of a past revision looks at its own keys and at what was written since, not at all there are', (t) => {
+test('a page at a past revision examines only its own keys and later writes, not the whole key range', (t) => {
   const KEYS = 5000;
   const name = (at: number): string => `c${String(at).padStart(4, '0')}`;
   const subject = new Subject();
@@ -366,7 +366,7 @@ test('a page of a past revision looks at its own keys and at what was written si
   t.true(looks.count < 100, `${looks.count} keys were looked at`);
 });
 
-test('thousands of ranges that come and go cost each other nothing', (t) => {
+test('adding and removing a thousand ranges in a WatchIndex is not quadratic', (t) => {
   const RANGES = 1000;
   const looks = { count: 0 };
   const index = new WatchIndex<{ from: string; to: string }>();
@@ -402,7 +402,7 @@ test('one event object serves all watches of overlapping ranges', async (t) => {
   t.true(got.every((events) => events === undefined || events[0] === got[0]![0]));
 });
 
-test('property: a key finds exactly the ranges that hold it, while ranges come and go', (t) => {
+test('property: WatchIndex finds exactly the ranges that contain a key, as ranges are added and removed', (t) => {
   const letter = fc.constantFrom('', 'a', 'b', 'c', 'd', 'e', 'f');
   const range = fc.record({ from: letter, to: letter, stays: fc.boolean() });
   fc.assert(
@@ -431,7 +431,7 @@ test('the mutation lost-watch-event drops an event now and then', async (t) => {
   t.is((await first)!.length + (await watch.next())!.length, 99);
 });
 
-test('a snapshot is of one moment although applying and compacting go on while it is read', (t) => {
+test('a store snapshot stays consistent while entries are applied and compacted during its reading', (t) => {
   const subject = new Subject();
   const big = 'x'.repeat(700_000);
   for (const key of ['a', 'b', 'c', 'd']) subject.run(put(key, big), put(key, big));
@@ -449,7 +449,7 @@ test('a snapshot is of one moment although applying and compacting go on while i
   t.true(subject.store.historyBytes < 400, 'what the snapshot held back is freed afterwards');
 });
 
-test('a snapshot cut anywhere restores; a torn one is refused', (t) => {
+test('a store snapshot restores however it is split into chunks, and a truncated one is rejected', (t) => {
   const subject = new Subject();
   subject.run(put('a'), put('b'), remove('a'), { type: 'addBounded', key: 'n', delta: 5, max: 9 });
   const whole = Buffer.concat([...subject.store.snapshot().chunks()]);
@@ -462,7 +462,7 @@ test('a snapshot cut anywhere restores; a torn one is refused', (t) => {
   t.is(copy.deepHash(), subject.store.deepHash(), 'a refused snapshot changes nothing');
 });
 
-// A small world, so that random commands meet.
+// There are only a few keys, so that random commands collide.
 const key = fc.constantFrom('a', 'a/1', 'a/2', 'b', 'b/1', 'c');
 const lease = fc.constantFrom('l1', 'l2');
 const operation: fc.Arbitrary<Operation> = fc.oneof(
@@ -542,7 +542,7 @@ function compare(subject: Subject, model: Model): string[] {
   return wrong;
 }
 
-test('property: the store does what the model does; snapshots equal replay; watches miss and repeat nothing', async (t) => {
+test('property: the store matches the model, snapshots equal replay, and watches miss and repeat no event', async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
       let subject = new Subject();
@@ -573,10 +573,10 @@ test('property: the store does what the model does; snapshots equal replay; watc
             from,
             to,
           });
-          // Reading to the end of the history makes it live; below, all are drained.
+          // A watch becomes live once it has read to the end of the history. All watches are drained below.
           void watches.at(-1)!.watch.progress();
         } else {
-          // Installing one's own snapshot must change nothing that can be seen.
+          // Installing the store's own snapshot must cause no visible change.
           const chunks = [...subject.store.snapshot().chunks()];
           subject.store.restore(chunks);
         }

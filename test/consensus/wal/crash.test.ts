@@ -1,6 +1,6 @@
 /**
- * Crashes at every step of random histories, by power cut and by kill -9. A failure prints its seed
- * and step; the same pair repeats it.
+ * Crashes the write-ahead log at every step of random histories, by power cut and by kill -9. A failure prints its seed
+ * and step, which reproduce it.
  */
 import test, { type ExecutionContext } from 'ava';
 
@@ -13,7 +13,7 @@ import { isLong } from '../../lab/sim/seeds.ts';
 
 const callsMax = 60;
 
-/** One life: open, work for `steps` events, crash. Returns what is wrong, if anything. */
+/** Runs one process incarnation: opens the log, works for `steps` events and crashes. Returns any violation. */
 async function live(
   lab: Lab,
   history: History | undefined,
@@ -29,9 +29,9 @@ async function live(
     const complaint = history?.complaint(recovered);
     const next = new History(lab.prng, recovered);
     if (complaint !== undefined) return { history: next, complaint };
-    // What a start has given out must not be lost by a crash right after it, nor by one in the next start.
+    // The state that a start recovered must survive a crash right after it, and another crash during the next start.
     lab.crash('power');
-    void openWal({ ...walOptions(lab), ...options }).catch(() => undefined); // never ends
+    void openWal({ ...walOptions(lab), ...options }).catch(() => undefined); // The crash below keeps this open from ever finishing.
     await runEvents(lab.world, lab.prng.below(40));
     lab.crash(kind);
     const again = await lab.open(options);
@@ -44,7 +44,7 @@ async function live(
     });
     await runEvents(lab.world, steps);
     if (closes) {
-      void again.wal.close().catch(() => undefined); // mostly cut off
+      void again.wal.close().catch(() => undefined); // The crash below usually interrupts this close.
       await runEvents(lab.world, lab.prng.below(80));
     }
     lab.crash(kind);
@@ -77,16 +77,16 @@ async function survives(
   return undefined;
 }
 
-/** Each is the same in every run: more of them are for `npm run test:long`. */
+/** The number of random histories. Each is deterministic, and `npm run test:long` runs more of them. */
 const HISTORIES = isLong ? 60 : 5;
 
-test('a crash after every event of a history loses nothing acknowledged and invents nothing', async (t) => {
+test('the WAL loses nothing acknowledged and invents nothing when it crashes after any event of a history', async (t) => {
   for (let seed = 1; seed <= (isLong ? 3 : 1); seed += 1) {
     for (let step = 0; step < 120; step += 1) await check(t, seed, [step, 5]);
   }
 });
 
-test('nor do six crashes in a row, each at any moment', async (t) => {
+test('the WAL loses nothing acknowledged through six crashes in a row at arbitrary moments', async (t) => {
   for (let seed = 100; seed < 100 + HISTORIES; seed += 1) {
     await check(
       t,
@@ -96,7 +96,7 @@ test('nor do six crashes in a row, each at any moment', async (t) => {
   }
 });
 
-test('nor does a start with the spares of an orderly end, wherever that or what follows was cut off', async (t) => {
+test('the WAL loses nothing acknowledged when it reuses spare segments from a clean close, wherever a crash occurs', async (t) => {
   const marks = new Set<string>();
   const options = { closes: true, mark: (mark: string) => void marks.add(mark) };
   for (let seed = 200; seed < 200 + HISTORIES; seed += 1) await check(t, seed, [40, seed, 90, 150, 5], options);
@@ -114,7 +114,7 @@ async function check(
   else t.pass();
 }
 
-/** Mistakes that histories of crashes find by themselves; the others need a disk that fails, see mutations.test.ts. */
+/** The planted bugs that crash histories alone can find. The others need a failing disk; see mutations.test.ts. */
 const FOUND: string[] = [
   'ack-before-sync',
   'rename-without-directory-sync',
@@ -122,7 +122,7 @@ const FOUND: string[] = [
   'hard-state-not-written',
 ];
 for (const mutation of FOUND) {
-  test(`the mutation ${mutation} is found by the same histories`, async (t) => {
+  test(`the WAL crash histories find the planted bug ${mutation}`, async (t) => {
     const mutations = new Set([mutation]);
     for (let seed = 1; seed <= 60; seed += 1) {
       const complaint = await survives(seed, [30 + seed, 40, 90, 5], { mutations });

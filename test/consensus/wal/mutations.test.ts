@@ -1,10 +1,10 @@
-/** Planted mistakes that only show on a disk that fails or rots; crash.test.ts has the others. */
+/** Tests the planted WAL bugs that show only on a disk that fails or corrupts data. crash.test.ts has the others. */
 import test from 'ava';
 import { WAL_MUTATIONS } from '#src/consensus/wal/mutations.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { createLab, entries } from '#test/support/wal-lab.ts';
 
-/** What is acknowledged after a sync that failed once, and is not there after a power cut: seeds. */
+/** Returns the seeds in which data acknowledged after a failed sync is missing after a power cut. */
 async function lostAfterFailedSync(mutations: ReadonlySet<string>): Promise<number[]> {
   const lost: number[] = [];
   for (let seed = 1; seed <= 30; seed += 1) {
@@ -21,12 +21,12 @@ async function lostAfterFailedSync(mutations: ReadonlySet<string>): Promise<numb
   return lost;
 }
 
-test('A3.17: after a failed sync nothing is believed that the disk may not have', async (t) => {
+test('A3.17: after a failed sync the WAL acknowledges nothing that may be missing from the disk', async (t) => {
   t.deepEqual(await lostAfterFailedSync(new Set()), []);
   t.true((await lostAfterFailedSync(new Set(['retry-failed-sync']))).length > 0, 'retry-failed-sync');
 });
 
-/** Entries that a damaged log gives out as if it were whole. */
+/** Opens a log that is damaged in the middle, and returns the number of recovered entries or the error code. */
 async function afterDamage(mutations: ReadonlySet<string>): Promise<number | string> {
   const lab = createLab();
   const { wal } = await lab.open({ mutations });
@@ -40,7 +40,7 @@ async function afterDamage(mutations: ReadonlySet<string>): Promise<number | str
   );
 }
 
-test('A3.18: damage in the middle is told from a torn tail', async (t) => {
+test('A3.18: the WAL distinguishes damage in the middle of the log from a torn tail', async (t) => {
   t.is(await afterDamage(new Set()), 'WAL_CORRUPT');
   t.is(
     await afterDamage(new Set(['damage-cut-like-torn-tail'])),
@@ -49,7 +49,10 @@ test('A3.18: damage in the middle is told from a torn tail', async (t) => {
   );
 });
 
-/** Seeds in which damage in the newest batch, a quiet moment after it was acknowledged, passes for a torn tail. */
+/**
+ * Returns the seeds in which damage to the newest batch, a short idle time after its acknowledgement, is mistaken for a
+ * torn tail.
+ */
 async function forgottenAfterPowerCut(mutations: ReadonlySet<string>): Promise<number[]> {
   const forgotten: number[] = [];
   for (let seed = 1; seed <= 20; seed += 1) {
@@ -65,12 +68,12 @@ async function forgottenAfterPowerCut(mutations: ReadonlySet<string>): Promise<n
   return forgotten;
 }
 
-test('A3.18: damage in the newest batch is told from a torn tail after a quiet moment, also when the power goes', async (t) => {
+test('A3.18: after a short idle time the WAL distinguishes damage in the newest batch from a torn tail, even after a power cut', async (t) => {
   t.deepEqual(await forgottenAfterPowerCut(new Set()), []);
   t.true((await forgottenAfterPowerCut(new Set(['note-not-synced']))).length > 0, 'note-not-synced');
 });
 
-test('every mutation of the log is noticed by a test', (t) => {
+test('every bug that can be planted in the WAL is detected by a test', (t) => {
   const here = ['retry-failed-sync', 'damage-cut-like-torn-tail', 'note-not-synced'];
   const byHistories = ['rename-without-directory-sync', 'release-before-snapshot-durable', 'hard-state-not-written'];
   t.deepEqual([...WAL_MUTATIONS].toSorted(), [...here, ...byHistories].toSorted());

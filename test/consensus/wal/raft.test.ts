@@ -1,6 +1,6 @@
 /**
- * Consensus on this log: three nodes with lossy links and crashing disks. What one node has applied
- * stands at that index on every node for ever, through power cuts, kill -9 and snapshots.
+ * Runs Raft on the real write-ahead log, with three nodes, lossy links and crashing disks. An entry that one node has
+ * applied must remain at that index on every node, through power cuts, kill -9 and snapshots.
  */
 import test from 'ava';
 
@@ -23,7 +23,7 @@ interface Cluster {
   world: World;
   prng: Prng;
   nodes: Map<NodeId, Node>;
-  /** By index: what some node has applied there. */
+  /** The entry that some node has applied at each index. */
   truth: Map<number, string>;
   problems: string[];
 }
@@ -111,7 +111,7 @@ class Node {
     for (let ready = this.raft?.ready(); ready !== undefined; ready = this.raft?.ready()) {
       const { id, hardState, entries, messages, messagesAfterPersist, committed, snapshotsFor } = ready;
       this.#send(messages);
-      // Also a promise without data of its own rests on the writes under way.
+      // A reply that has no data of its own to persist must still wait for the writes in progress.
       if (hardState !== undefined) this.#lastWrite = this.#wal.append({ entries, hardState });
       const durable = this.#lastWrite;
       durable.then(
@@ -184,7 +184,7 @@ async function history(seed: number, mutations: ReadonlySet<string> = new Set())
   try {
     await crashesAndProposals(cluster, seed, mutations);
   } catch (error) {
-    // The core checks itself: an entry that vanished from a leader trips one of its assertions.
+    // The Raft core checks itself: an entry that vanished from a leader trips one of its assertions.
     cluster.problems.push(String(error));
   }
   return cluster;
@@ -204,7 +204,7 @@ async function crashesAndProposals(cluster: Cluster, seed: number, mutations: Re
   await runFor(world, 1000);
 }
 
-/** Undefined when nothing that was applied anywhere is different or gone. */
+/** Describes a violation, or returns undefined if no applied entry differs or is missing anywhere. */
 function complaint({ problems, truth, nodes }: Cluster): string | undefined {
   for (const [name, { applied }] of nodes) {
     const wrong = [...truth].find(([index, text]) => (applied[index] ?? text) !== text);
@@ -224,7 +224,7 @@ test('three nodes agree on every index through crashes, lost messages and snapsh
   t.true(committed > 100, `only ${committed} entries were committed`);
 });
 
-test('acknowledging before the sync is noticed', async (t) => {
+test('the three-node WAL histories detect the planted bug ack-before-sync', async (t) => {
   for (let seed = 1; seed <= 20; seed += 1) {
     if (complaint(await history(seed, new Set(['ack-before-sync']))) !== undefined) return t.pass();
   }

@@ -1,4 +1,7 @@
-/** A damaged log that others can refill: what is believed of it, what is kept aside, and when nothing may be done. */
+/**
+ * Tests the repair of a damaged write-ahead log that other members can refill: which entries are trusted, which files
+ * are set aside, and when repair must be refused.
+ */
 import test from 'ava';
 import type { Configuration, Entry } from '#src/consensus/raft/types.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
@@ -16,7 +19,10 @@ const configuration = (voters: string[]): Configuration => ({
   addresses: {},
 });
 
-/** Entry 1 says who votes; the rest are commands; each append carries term and vote, as the replica's do. */
+/**
+ * Writes a log whose entry 1 is the configuration and whose other entries are commands. Each append carries the term
+ * and vote, as the replica's do.
+ */
 async function written(lab: Lab, options: { last: number; voters?: string[]; bytes?: number }): Promise<void> {
   const { wal } = await lab.open();
   const first: Entry = {
@@ -35,7 +41,7 @@ async function written(lab: Lab, options: { last: number; voters?: string[]; byt
 
 const SEGMENT = 'wal/segment-0000000000000001';
 
-test('what is before the damage stays, and the note says how far may have been acknowledged', async (t) => {
+test('WAL repair keeps the entries before the damage, and records in repairTo how far entries may have been acknowledged', async (t) => {
   const lab = createLab();
   await written(lab, { last: 8 });
   lab.disk.flipBit(SEGMENT, 5 * 512 + 100);
@@ -47,7 +53,7 @@ test('what is before the damage stays, and the note says how far may have been a
   t.like(recovered.hardState, { currentTerm: 1, votedFor: 'n2' });
   t.true(recovered.hardState.commitIndex <= last);
   t.true((await lab.run(lab.disk.list('wal/damaged'))).includes('segment-0000000000000001'), 'kept aside');
-  // Refilled by the leader, through another crash.
+  // The leader refills the log, with another crash in between.
   await lab.run(wal.append({ entries: entries(last + 1, 6) }));
   lab.crash('power');
   const again = await lab.open(REPAIR);
@@ -62,7 +68,7 @@ test('what is before the damage stays, and the note says how far may have been a
   t.deepEqual(await lab.run(lab.disk.list('wal/damaged')), []);
 });
 
-test('the damaged files may be gone before the repair has ended: somebody needed the room', async (t) => {
+test('WAL repair still finishes if the damaged files it set aside were deleted to free space', async (t) => {
   const lab = createLab();
   await written(lab, { last: 8 });
   lab.disk.flipBit(SEGMENT, 5 * 512 + 100);
@@ -77,7 +83,7 @@ test('the damaged files may be gone before the repair has ended: somebody needed
   t.false(wal.stats().failed);
 });
 
-/** Without the header. The batches here that are damaged take one sector each. */
+/** Returns the used sectors of a segment, excluding the header. Each batch that these tests damage takes one sector. */
 async function usedSectors(lab: Lab, segment: string): Promise<number[]> {
   const file = await lab.run(lab.disk.open(segment));
   const bytes = await lab.run(file.read(0, await lab.run(file.size())));
@@ -90,7 +96,7 @@ for (const [what, idleMs] of [
   ['at once', 0],
   ['after a quiet second', 1000],
 ] as const) {
-  test(`a vote behind a damaged batch of entries says how far that went; the power goes ${what}`, async (t) => {
+  test(`WAL repair learns the extent of a damaged batch from a later vote record; the power is cut ${what}`, async (t) => {
     for (let seed = 1; seed <= 8; seed += 1) {
       const lab = createLab(seed);
       await written(lab, { last: 6 });
@@ -98,7 +104,7 @@ for (const [what, idleMs] of [
       await lab.run(
         wal.append({ entries: entries(7, 10), hardState: { currentTerm: 1, votedFor: 'n2', commitIndex: 6 } }),
       );
-      // They were acknowledged; their leader commits them with the third member, and dies.
+      // These entries were acknowledged. Their leader commits them with the third member and then dies.
       await lab.run(wal.append({ hardState: { currentTerm: 2, votedFor: 'n3', commitIndex: 6 } }));
       await runFor(lab.world, idleMs);
       lab.crash('power');
@@ -112,7 +118,7 @@ for (const [what, idleMs] of [
   });
 }
 
-test('an older program takes the hard state of a batch for what says where the log ends, and that is the real one', (t) => {
+test('a logEnd record precedes the real hard state in a batch, so an older release that reads both as hard states keeps the real one', (t) => {
   const hardState = { currentTerm: 7, votedFor: 'n3', commitIndex: 5 };
   const records = [{ type: 'logEnd', index: 9 } as const, { type: 'hardState', hardState } as const];
   const { chunks } = encodeBatch(records, { seed: 1, epoch: 1, previous: 0 });
@@ -128,7 +134,7 @@ test('an older program takes the hard state of a batch for what says where the l
   );
 });
 
-test('a power cut at any moment of the repair is survived', async (t) => {
+test('WAL repair survives a power cut at any moment', async (t) => {
   for (let events = 1; events < 400; events += 7) {
     const lab = createLab(events);
     await written(lab, { last: 6 });
@@ -144,7 +150,7 @@ test('a power cut at any moment of the repair is survived', async (t) => {
   }
 });
 
-test('without others to refill it, the start is refused and nothing is changed', async (t) => {
+test('a single voter with a damaged WAL refuses to start and changes no files, because no member could refill it', async (t) => {
   const lab = createLab();
   await written(lab, { last: 6, voters: ['n1'] });
   lab.disk.flipBit(SEGMENT, 4 * 512 + 100);
@@ -160,7 +166,7 @@ test('without others to refill it, the start is refused and nothing is changed',
   );
 });
 
-test('where the newest vote may be lost, nothing is repaired: it could vote twice', async (t) => {
+test('WAL repair is refused if the newest vote may be lost, because the node could vote twice', async (t) => {
   const lab = createLab();
   await written(lab, { last: 6 });
   lab.disk.flipBit(SEGMENT, 7 * 512 + 100);
@@ -172,7 +178,7 @@ test('where the newest vote may be lost, nothing is repaired: it could vote twic
 });
 
 for (const places of [1, 2])
-  test(`with damage in ${places} of the last batches, a repaired log has the newest vote`, async (t) => {
+  test(`with damage in ${places} of the last batches, a repaired WAL has the newest vote, or repair is refused`, async (t) => {
     const outcomes = { opened: 0, refused: 0 };
     for (let seed = 1; seed <= 150; seed += 1) {
       const lab = createLab(seed);
@@ -204,7 +210,7 @@ for (const places of [1, 2])
     t.log(outcomes);
   });
 
-test('any flipped bit in a middle segment leaves a prefix and the right bound, or is harmless', async (t) => {
+test('any flipped bit in a middle WAL segment is either harmless or repaired to a prefix with the correct repairTo', async (t) => {
   let repaired = 0;
   for (let seed = 1; seed <= 40; seed += 1) {
     const lab = createLab(seed);
@@ -229,7 +235,7 @@ test('any flipped bit in a middle segment leaves a prefix and the right bound, o
   t.true(repaired > 10);
 });
 
-test('a place that the disk cannot read is damage like any other: others refill it', async (t) => {
+test('WAL repair treats an unreadable sector like any other damage', async (t) => {
   const lab = createLab();
   await written(lab, { last: 25, bytes: 600 });
   lab.disk.loseSector(SEGMENT, 5000);
@@ -243,7 +249,7 @@ test('a place that the disk cannot read is damage like any other: others refill 
   );
 });
 
-test('a place that cannot be read behind the end of the log costs nothing, and is written over', async (t) => {
+test('an unreadable sector after the end of the WAL needs no repair, and is overwritten by later appends', async (t) => {
   const lab = createLab();
   await written(lab, { last: 3 });
   lab.disk.loseSector(SEGMENT, 4096);
@@ -256,7 +262,7 @@ test('a place that cannot be read behind the end of the log costs nothing, and i
   t.is((await lab.open(REPAIR)).recovered.entries.length, 12);
 });
 
-test('where the newest batch cannot be read, it is no torn tail: the vote may be in it', async (t) => {
+test('an unreadable newest batch is not treated as a torn tail, because it may contain the vote', async (t) => {
   const lab = createLab();
   await written(lab, { last: 7 });
   const { wal } = await lab.open();
@@ -267,7 +273,7 @@ test('where the newest batch cannot be read, it is no torn tail: the vote may be
   await t.throwsAsync(lab.open(REPAIR), { code: 'WAL_CORRUPT', message: /cannot read what follows.*how it voted/ });
 });
 
-test('damage in the last batch of a segment leaves what was before it', async (t) => {
+test('WAL repair keeps the earlier entries when the last batch of a segment is damaged', async (t) => {
   const lab = createLab();
   await written(lab, { last: 25, bytes: 600 });
   const last = (await usedSectors(lab, SEGMENT)).at(-1) ?? 0;
@@ -279,7 +285,7 @@ test('damage in the last batch of a segment leaves what was before it', async (t
   t.is(recovered.entries[0]?.index, 1);
 });
 
-test('a snapshot that cannot be put right: the log begins empty, for the leader to fill', async (t) => {
+test('with an uncorrectable snapshot, WAL repair starts with an empty log for the leader to fill', async (t) => {
   const lab = createLab();
   await written(lab, { last: 9 });
   const { wal } = await lab.open();
@@ -298,7 +304,7 @@ test('a snapshot that cannot be put right: the log begins empty, for the leader 
   t.is(recovered.repairTo, 12);
 });
 
-test('a flipped bit anywhere in the note of a repair stops the start: nobody else knows how far this node acknowledged', async (t) => {
+test('a flipped bit anywhere in repair.json stops the start, because only it records how far this node acknowledged', async (t) => {
   for (let bit = 0; bit < 8 * 60; bit += 7) {
     const lab = createLab();
     await written(lab, { last: 8 });
@@ -311,7 +317,7 @@ test('a flipped bit anywhere in the note of a repair stops the start: nobody els
   }
 });
 
-test('a node puts one wrong byte of its snapshot right when it starts; alone with two it cannot, and says so', async (t) => {
+test('a single node corrects one wrong byte in its snapshot at startup, and reports an error for two', async (t) => {
   for (const wrong of [1, 2]) {
     const lab = createLab(wrong);
     await written(lab, { last: 9, voters: ['n1'] });
@@ -339,7 +345,7 @@ test('a node puts one wrong byte of its snapshot right when it starts; alone wit
   }
 });
 
-test('of a log that a snapshot from a leader has replaced nothing is kept behind that snapshot', async (t) => {
+test("WAL repair does not bring back entries that a leader's snapshot had replaced", async (t) => {
   const lab = createLab();
   await written(lab, { last: 8 });
   const { wal } = await lab.open();
@@ -358,7 +364,7 @@ test('of a log that a snapshot from a leader has replaced nothing is kept behind
   t.is(recovered.repairTo, 8);
 });
 
-test('what stands behind the damage tells how far the log went, also a snapshot that kept it', async (t) => {
+test('WAL repair derives repairTo from the records after the damage, including a snapshot record that kept the log', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const meta = { ...metaAt(4), configuration: configuration(['n1', 'n2', 'n3']) };
@@ -366,7 +372,7 @@ test('what stands behind the damage tells how far the log went, also a snapshot 
   for (let index = 1; index <= 8; index += 1)
     await lab.run(wal.append({ entries: entries(index, index, { bytes: 400 }), hardState }));
   await lab.run(wal.saveSnapshot(meta, [new Uint8Array(10)]));
-  // The power goes before there was time for a note.
+  // The power is cut before the `synced` marker could be written.
   lab.crash();
   const file = await lab.run(lab.disk.open(SEGMENT));
   const bytes = await lab.run(file.read(0, await lab.run(file.size())));
@@ -378,7 +384,7 @@ test('what stands behind the damage tells how far the log went, also a snapshot 
   t.is(recovered.repairTo, 8);
 });
 
-test('a batch that was torn long ago hides nothing behind it: what the next segments hold is salvaged, as a start reads it', async (t) => {
+test('WAL repair salvages the segments after a batch that was torn long ago, as a normal start would read them', async (t) => {
   let torn = 0;
   for (let seed = 1; seed <= 30; seed += 1) {
     const lab = createLab(seed);
@@ -391,7 +397,7 @@ test('a batch that was torn long ago hides nothing behind it: what the next segm
     if (recovered.entries.length > 5 || !lab.log.lines.some(({ message }) => message.startsWith('cut a batch')))
       continue;
     torn += 1;
-    // Too much for what is left of the segment, so that the torn batch stays where it is.
+    // The first of these entries does not fit in the rest of the segment, so the torn batch is not overwritten.
     for (let index = 6; index <= 30; index += 1) {
       const hardState = { currentTerm: 1, votedFor: 'n2', commitIndex: index - 1 };
       const bytes = index === 6 ? 6000 : 600;

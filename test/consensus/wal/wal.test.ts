@@ -1,4 +1,7 @@
-/** What the log promises: nothing acknowledged is lost, nothing damaged is believed, a full disk is survived. */
+/**
+ * Tests of the write-ahead log's guarantees: acknowledged writes are never lost, damaged data is never accepted, and a
+ * full disk is survived.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +26,7 @@ import { isLong } from '../../lab/sim/seeds.ts';
 const hard = (commitIndex: number, currentTerm = 1): HardState => ({ currentTerm, votedFor: 'n2', commitIndex });
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-test('a new log is empty; what was appended is there after a restart', async (t) => {
+test('a new write-ahead log is empty, and appended entries and the hard state are recovered after a restart', async (t) => {
   const lab = createLab();
   const first = await lab.open();
   t.deepEqual(first.recovered.entries, []);
@@ -38,7 +41,7 @@ test('a new log is empty; what was appended is there after a restart', async (t)
   t.deepEqual(recovered.hardState, hard(3));
 });
 
-test('entries of every type and of no data come back as they were', async (t) => {
+test('the write-ahead log recovers entries of every type unchanged, including entries without data', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const written = [
@@ -51,7 +54,7 @@ test('entries of every type and of no data come back as they were', async (t) =>
   t.deepEqual((await lab.open()).recovered.entries, written);
 });
 
-test('calls of one turn share one sync, and those made during it the next', async (t) => {
+test('appends in one event-loop turn share one fsync, and appends made during that fsync share the next one', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const before = wal.stats().syncs;
@@ -63,7 +66,7 @@ test('calls of one turn share one sync, and those made during it the next', asyn
   t.true(wal.lastSyncMs > 0);
 });
 
-test('an entry at or below the last index replaces it and all behind it', async (t) => {
+test('appending an entry at or below the last index replaces that entry and all later ones', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 5), hardState: hard(2) }));
@@ -73,7 +76,7 @@ test('an entry at or below the last index replaces it and all behind it', async 
   t.deepEqual((await lab.open()).recovered.entries, [...entries(1, 2), ...entries(3, 4, { term: 2 })]);
 });
 
-test('appends that would leave a gap, go back in term or commit what is not there are our mistakes', async (t) => {
+test('the write-ahead log throws on an append that leaves a gap, lowers the term or commits past the last entry', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await t.throwsAsync(wal.append({ entries: entries(2, 2) }), { message: /append at index 2 leaves a gap behind 0$/ });
@@ -82,7 +85,7 @@ test('appends that would leave a gap, go back in term or commit what is not ther
   await t.throwsAsync(wal.append({ hardState: hard(0, 4) }), { message: /term 4 is below 5/ });
 });
 
-test('the log goes on over many segments, entries larger than one included', async (t) => {
+test('the write-ahead log recovers entries across many segments, including an entry larger than a segment', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   for (let index = 1; index <= 60; index += 1) {
@@ -99,7 +102,7 @@ test('the log goes on over many segments, entries larger than one included', asy
   ]);
 });
 
-test('a snapshot replaces the entries it covers; segments below it are used again and never believed', async (t) => {
+test('a snapshot replaces the entries it covers; their segments are recycled and the old contents are never recovered', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   for (let round = 0; round < 6; round += 1) {
@@ -121,7 +124,7 @@ test('a snapshot replaces the entries it covers; segments below it are used agai
   t.deepEqual(snapshot && (await lab.run(readAll(snapshot.read()))), content);
 });
 
-test('who ends the log does not wait for files that are only made ready for later', async (t) => {
+test('closing the write-ahead log does not wait for files that are only being preallocated', async (t) => {
   const syncMs = 100;
   const lab = createLab(1, { syncMs });
   const { wal } = await lab.open({ segmentBytes: 16 * 1024 * 1024 });
@@ -135,7 +138,7 @@ test('who ends the log does not wait for files that are only made ready for late
   t.deepEqual((await lab.open()).recovered.entries, entries(1, 1));
 });
 
-test('spares are used again after an orderly end, and after a crash none: the next segment may have been begun in it', async (t) => {
+test('spare segment files are reused after a clean shutdown but not after a crash, when one may hold the start of a segment', async (t) => {
   const lab = createLab();
   const spares = async (): Promise<string[]> =>
     (await lab.run(lab.disk.list('wal'))).filter((name) => name.startsWith('spare-'));
@@ -164,7 +167,7 @@ test('spares are used again after an orderly end, and after a crash none: the ne
   t.false(marks.includes('wal: spare of the last life used again'), 'of another size');
 });
 
-test('a snapshot after a restart releases no entries behind it, and takes the place of the one before', async (t) => {
+test('a snapshot saved after a restart keeps the entries after its index and replaces the previous snapshot', async (t) => {
   const lab = createLab();
   const first = await lab.open();
   for (let index = 1; index <= 60; index += 1)
@@ -182,7 +185,7 @@ test('a snapshot after a restart releases no entries behind it, and takes the pl
   t.deepEqual(recovered.hardState, hard(60, 2));
 });
 
-test('a snapshot from a leader empties a log that does not hold its last entry, and moves the commit index', async (t) => {
+test("a leader's snapshot clears a log that lacks the snapshot's last entry, and advances the commit index", async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 10), hardState: hard(4) }));
@@ -198,21 +201,21 @@ test('a snapshot from a leader empties a log that does not hold its last entry, 
   t.is(recovered.hardState.commitIndex, 7);
 });
 
-test('a snapshot that is not newer is ignored, two at once are refused', async (t) => {
+test('saveSnapshot ignores a snapshot that is not newer, and rejects a second concurrent save with WAL_BUSY', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 10), hardState: hard(10) }));
   const first = wal.saveSnapshot(metaAt(8), [bytesOf('eight')]);
   await t.throwsAsync(wal.saveSnapshot(metaAt(9), []), { code: 'WAL_BUSY' });
   await lab.run(first);
-  // What was to be left for it, the log takes again: a new segment.
+  // The space reserved for an ignored snapshot is released, so the log can allocate a new segment again.
   wal.keepForSnapshot(2 ** 50);
   await lab.run(wal.saveSnapshot(metaAt(5), [bytesOf('five')]));
   await lab.run(wal.append({ entries: entries(11, 40, { bytes: 1000 }) }));
   t.is((await wal.openSnapshot())?.meta.index, 8);
 });
 
-test('a snapshot can be read to its end while a newer one takes its place', async (t) => {
+test('an open snapshot can be read to the end while a newer snapshot replaces it', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 10), hardState: hard(10) }));
@@ -223,7 +226,7 @@ test('a snapshot can be read to its end while a newer one takes its place', asyn
   t.deepEqual(await lab.run(reader!.next()), { done: false, value: bytesOf('two') });
 });
 
-test('a directory of another cluster or node is refused with both names', async (t) => {
+test('opening the log directory of another cluster or node fails with WAL_FOREIGN and names both ids', async (t) => {
   const lab = createLab();
   await lab.open();
   lab.crash('process');
@@ -231,14 +234,14 @@ test('a directory of another cluster or node is refused with both names', async 
   await t.throwsAsync(lab.open({ nodeId: 'n7' }), { code: 'WAL_FOREIGN', message: /node n1.*node n7/ });
 });
 
-test('damage in the middle of the log stops the start and names segment, offset and index', async (t) => {
+test('corruption in the middle of the log fails the start with an error that names segment, offset and index', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   for (const index of [1, 2, 3]) await lab.run(wal.append({ entries: entries(index, index, { bytes: 400 }) }));
   await lab.run(wal.close());
-  // Without the note: the batch behind is proof enough.
+  // Remove the `synced` marker file: the intact batch after the damage is enough to prove corruption.
   await lab.run(lab.disk.remove('wal/synced'));
-  // Header sector, first batch (hard state), then one batch of one sector each.
+  // The segment holds the header sector, the first batch (the hard state), then batches of one sector each.
   lab.disk.flipBit('wal/segment-0000000000000001', 3 * 512 + 100);
   lab.crash('process');
   await t.throwsAsync(lab.open(), {
@@ -247,7 +250,7 @@ test('damage in the middle of the log stops the start and names segment, offset 
   });
 });
 
-test('damage in the last batch is noticed too, by the note that it had been synced', async (t) => {
+test('corruption in the last batch is detected because the synced marker records that batch as durable', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   for (const index of [1, 2, 3]) await lab.run(wal.append({ entries: entries(index, index, { bytes: 400 }) }));
@@ -257,13 +260,13 @@ test('damage in the last batch is noticed too, by the note that it had been sync
   await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /index 3: batch 4 up to index 3 was on the disk/ });
 });
 
-test('nor is damage to the first batch of a segment, which was on the disk before the segment had its name', async (t) => {
+test('a damaged first batch of a segment is corruption, not a torn tail, because it was synced before the segment was named', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const before = wal.stats().segments;
   for (let index = 1; wal.stats().segments === before; index += 1)
     await lab.run(wal.append({ entries: entries(index, index, { bytes: 700 }) }));
-  // The power goes before there was time for a note.
+  // The power fails before the `synced` marker is updated.
   lab.crash();
   const segment = `wal/segment-${String(before + 1).padStart(16, '0')}`;
   lab.disk.flipBit(segment, 512 + 100);
@@ -271,7 +274,7 @@ test('nor is damage to the first batch of a segment, which was on the disk befor
   await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /its first batch is damaged/ });
 });
 
-test('an append larger than a batch may be goes alone', async (t) => {
+test('an append larger than the batch size limit is written as a batch of its own', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const large = entries(1, 1, { bytes: 9 * 1024 * 1024 });
@@ -280,7 +283,7 @@ test('an append larger than a batch may be goes alone', async (t) => {
   t.is((await lab.open()).recovered.entries.length, 2);
 });
 
-test('a batch that a start found is noted, though nothing is appended after it: damage to it is no torn tail', async (t) => {
+test('recovery marks the last batch as synced even without a further append, so later damage to it is not taken for a torn tail', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   for (const index of [1, 2, 3]) await lab.run(wal.append({ entries: entries(index, index, { bytes: 400 }) }));
@@ -294,7 +297,7 @@ test('a batch that a start found is noted, though nothing is appended after it: 
 });
 
 for (const restarts of [false, true])
-  test(`the last write may be lost at any moment of a snapshot${restarts ? ', also after a restart' : ''}`, async (t) => {
+  test(`the log stays consistent when its last write is lost at any point while a snapshot is saved${restarts ? ', also after a restart' : ''}`, async (t) => {
     const segment = 'wal/segment-0000000000000001';
     for (let events = 0, isSaved = false; !isSaved; events += 1) {
       const lab = createLab();
@@ -305,7 +308,7 @@ for (const restarts of [false, true])
       const saving = { isDone: false };
       wal.saveSnapshot(metaAt(6), [bytesOf('newer')]).then(
         () => (saving.isDone = true),
-        () => undefined, // killed
+        () => undefined, // The process was killed.
       );
       await runEvents(lab.world, events);
       isSaved = saving.isDone;
@@ -314,7 +317,8 @@ for (const restarts of [false, true])
         await lab.open();
         lab.crash('process');
       }
-      // A write that is noted counts as damaged, not as lost.
+      // Remove the `synced` marker, because a missing write that the marker records counts as corruption, not as a lost
+      // write.
       await lab.run(lab.disk.remove('wal/synced'));
       const bytes = await lab.run((await lab.run(lab.disk.open(segment))).read(0, 8192));
       lab.disk.flipBit(
@@ -339,7 +343,7 @@ for (const [how, disturb] of Object.entries({
     await append();
   },
 }))
-  test(`the last batch is noted in the end, also when ${how}`, async (t) => {
+  test(`the synced marker eventually records the last batch, even when ${how}`, async (t) => {
     const lab = createLab();
     const { wal } = await lab.open();
     const append = (index: number) => lab.run(wal.append({ entries: entries(index, index, { bytes: 400 }) }));
@@ -352,7 +356,7 @@ for (const [how, disturb] of Object.entries({
     await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /batch 4 up to index 3 was on the disk/ });
   });
 
-test('a note of the end that keeps failing is a problem of the node, until one is written', async (t) => {
+test('repeated failures to write the synced marker are reported as a node problem until a write succeeds', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 1) }));
@@ -364,7 +368,7 @@ test('a note of the end that keeps failing is a problem of the node, until one i
   t.deepEqual(lab.log.problems.list(), []);
 });
 
-test('any flipped bit that matters is found: in headers, records and older segments', async (t) => {
+test('a flipped bit in a header, record or older segment is either detected or does not affect recovery', async (t) => {
   for (let seed = 1; seed <= 60; seed += 1) {
     const lab = createLab(seed);
     const { wal } = await lab.open();
@@ -381,7 +385,7 @@ test('any flipped bit that matters is found: in headers, records and older segme
   }
 });
 
-test('a snapshot that is not what was offered is refused, and nothing of it is kept', async (t) => {
+test('saveSnapshot rejects and discards data that does not match the offered checksum, but keeps an interrupted transfer', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   const whole = [bytesOf('one'), bytesOf('two')];
@@ -402,13 +406,13 @@ test('a snapshot that is not what was offered is refused, and nothing of it is k
   t.false((await lab.run(lab.disk.list('wal'))).some((name) => name.startsWith('partial-')));
 });
 
-test('a wrong bit in what frames the blocks of a snapshot is put right like any other', async (t) => {
+test('mendSnapshotFile repairs a flipped bit in a block header of a snapshot file', async (t) => {
   const { disk, run } = createLab();
   const sizes = [256 * 1024, 256 * 1024, 1000];
   const blocks = sizes.map((size, n) => new Uint8Array(size).map((_, i) => i * 7 + n));
   const facts = await run(writeSnapshotFile(disk, 'x', blocks));
   for (let block = 0, at = 0; block < sizes.length; at += 8 + sizes[block]!, block += 1) {
-    // At least one of each byte.
+    // Flip at least one bit of each byte.
     for (let bit = 0; bit < 64; bit += isLong ? 1 : 7) {
       disk.flipBit('x', at + (bit >> 3), bit & 7);
       t.true(await run(mendSnapshotFile(disk, 'x', facts)), `bit ${bit} in front of block ${block}`);
@@ -417,7 +421,7 @@ test('a wrong bit in what frames the blocks of a snapshot is put right like any 
   await run(verifySnapshotFile(disk, 'x', facts));
 });
 
-test('a damaged snapshot is not given out, a missing one stops the start', async (t) => {
+test('reading a damaged snapshot fails with WAL_CORRUPT, and a missing snapshot file fails the start', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 9), hardState: hard(9) }));
@@ -433,7 +437,7 @@ test('a damaged snapshot is not given out, a missing one stops the start', async
   await t.throwsAsync(lab.open(), { code: 'WAL_CORRUPT', message: /the file is missing/ });
 });
 
-test('on a full disk an append is refused, nothing older is lost, and it goes on when there is space', async (t) => {
+test('on a full disk an append fails with DISK_FULL, earlier entries are kept, and appends resume when space is free', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   lab.disk.faults.full = true;
@@ -458,7 +462,7 @@ test('on a full disk an append is refused, nothing older is lost, and it goes on
 
 const noSpace = new Fault('DISK_FULL', 'no space left on this copy-on-write file system', 'later');
 
-test('where even an overwrite needs space, a refused segment leaves no open file and no other behind', async (t) => {
+test('on a full copy-on-write file system, a failed segment creation leaks no open file and leaves no extra file', async (t) => {
   const lab = createLab();
   const { disk } = lab;
   let held = 0;
@@ -473,7 +477,7 @@ test('where even an overwrite needs space, a refused segment leaves no open file
   };
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 8, { bytes: 700 }) }));
-  await runFor(lab.world, 100); // the next spare is made
+  await runFor(lab.world, 100); // The next spare file is created.
   const heldBefore = held;
   const names = await lab.run(disk.list('wal'));
   isFull = true;
@@ -487,7 +491,7 @@ test('where even an overwrite needs space, a refused segment leaves no open file
   t.is((await lab.open()).recovered.entries.length, 16);
 });
 
-test('a segment whose name may or may not be durable ends the log, also when that is for want of space', async (t) => {
+test('a failed directory sync for a new segment fails the append and loses no acknowledged entry, even if the disk is full', async (t) => {
   const lab = createLab();
   const { disk } = lab;
   const { wal } = await lab.open();
@@ -503,7 +507,7 @@ test('a segment whose name may or may not be durable ends the log, also when tha
   t.deepEqual(recovered.entries.slice(0, 6), entries(1, 6, { bytes: 700 }));
 });
 
-test('where a new file needs space of its own (XFS), the reserve is given up for that', async (t) => {
+test('when creating a file needs free space (XFS), the reserve file is deleted so that a snapshot can be saved', async (t) => {
   const lab = createLab();
   const { disk } = lab;
   const { wal } = await lab.open();
@@ -517,7 +521,7 @@ test('where a new file needs space of its own (XFS), the reserve is given up for
   t.is(wal.snapshotIndex, 9);
 });
 
-test('the reserve keeps its room on file systems that compress, too', async (t) => {
+test('the reserve file is incompressible, so it also reserves its space on compressing file systems', async (t) => {
   const lab = createLab();
   await lab.open();
   const reserve = await lab.run(lab.disk.open('wal/reserve'));
@@ -526,7 +530,7 @@ test('the reserve keeps its room on file systems that compress, too', async (t) 
   t.true(deflateSync(bytes).length >= 8192);
 });
 
-test('what waited behind an append that a full disk refused is refused too, though it would fit', async (t) => {
+test('appends queued behind one that failed on a full disk are rejected too, even if they would fit', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   lab.disk.faults.full = true;
@@ -541,7 +545,7 @@ test('what waited behind an append that a full disk refused is refused too, thou
   t.deepEqual((await lab.open()).recovered.entries, []);
 });
 
-test('appends that wait for a disk are bounded by their bytes', async (t) => {
+test('appends queued for a stalled disk are limited by total bytes, and further ones fail with WAL_BUSY', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   lab.disk.faults.syncDelayMs = Infinity;
@@ -550,7 +554,7 @@ test('appends that wait for a disk are bounded by their bytes', async (t) => {
   await t.throwsAsync(wal.append({ entries: [{ ...large!, index: 9 }] }), { code: 'WAL_BUSY' });
 });
 
-test('with the reserve a snapshot can be saved on a full disk, which frees the log', async (t) => {
+test('the reserve file lets a snapshot be saved on a full disk, which frees space for the log', async (t) => {
   const lab = createLab(1, { capacityBytes: 60_000 });
   const { wal } = await lab.open();
   let index = 0;
@@ -574,7 +578,7 @@ test('with the reserve a snapshot can be saved on a full disk, which frees the l
   t.is((await lab.open()).recovered.entries.length, 8);
 });
 
-test('after a failed sync nothing is appended any more, and a restart reads what is really there', async (t) => {
+test('after a failed fsync all appends fail with WAL_FAILED, and a restart recovers what is on disk', async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   await lab.run(wal.append({ entries: entries(1, 3) }));
@@ -590,14 +594,14 @@ test('after a failed sync nothing is appended any more, and a restart reads what
   t.deepEqual(recovered.entries.slice(0, 3), entries(1, 3));
 });
 
-test('what a restart after a failed sync reads and goes on from survives a later power cut', async (t) => {
+test('entries recovered by a restart after a failed fsync survive a later power failure', async (t) => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const lab = createLab(seed);
     const { wal } = await lab.open();
     await lab.run(wal.append({ entries: entries(1, 1) }));
     lab.disk.faults.failSyncs = 1;
     await t.throwsAsync(lab.run(wal.append({ entries: entries(2, 2, { bytes: 3000 }) })));
-    // The kernel lives and shows pages that never reached the disk.
+    // Only the process crashes, so the page cache still serves data that never reached the disk.
     lab.crash('process');
     const second = await lab.open();
     const read = second.recovered.entries.length;
@@ -607,7 +611,7 @@ test('what a restart after a failed sync reads and goes on from survives a later
   }
 });
 
-test('a hung sync shows in the statistics while it hangs', async (t) => {
+test("the write-ahead log's statistics show a hanging fsync while it hangs", async (t) => {
   const lab = createLab();
   const { wal } = await lab.open();
   lab.disk.faults.syncDelayMs = 5000;
@@ -619,7 +623,7 @@ test('a hung sync shows in the statistics while it hangs', async (t) => {
   t.is(wal.stats().syncSinceMs, undefined);
 });
 
-test('crc32c and sha256 agree with their published check values, in pieces too', (t) => {
+test('crc32c and sha256 match their published test vectors, also when computed incrementally', (t) => {
   const digits = bytesOf('123456789');
   t.is(crc32c(digits), 0xe3069283, 'RFC 3720 appendix B.4 polynomial, the usual check value');
   t.is(crc32c(digits.subarray(4), crc32c(digits.subarray(0, 4))), 0xe3069283);
@@ -631,7 +635,7 @@ test('crc32c and sha256 agree with their published check values, in pieces too',
   );
 });
 
-test('what an earlier life of a recycled file left never validates, even where it lines up', (t) => {
+test('old records in a recycled segment file never pass the checksum of the new segment, even when aligned', (t) => {
   const [old, fresh] = [1, 2].map((segmentId) => segmentSeed({ segmentId, clusterId: 'c1', nodeId: 'n1' }));
   const records = entries(1, 2).map((entry) => ({ type: 'entry' as const, entry }));
   const batch = encodeBatch(records, { seed: old!, epoch: 1, previous: 0 });
@@ -641,7 +645,7 @@ test('what an earlier life of a recycled file left never validates, even where i
   t.is(findRecord(segment, 0, fresh!), undefined);
 });
 
-test('the same holds on the real disk', async (t) => {
+test('the write-ahead log appends, saves a snapshot and recovers on the real file system', async (t) => {
   const root = await mkdtemp(join(tmpdir(), 'kontiki-wal-'));
   t.teardown(() => rm(root, { recursive: true }));
   const disk = createDisk(root);

@@ -1,4 +1,7 @@
-/** Links whose connection is broken in ways that nobody tells: over the simulated network, in virtual time. */
+/**
+ * Tests of peer links whose connection breaks without any notification. They use the simulated network and virtual
+ * time.
+ */
 import test, { type ExecutionContext } from 'ava';
 import { createWorld, type World } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -52,19 +55,19 @@ async function twoWires(refusal?: (name: string) => string | undefined): Promise
 
 const isConnected = (wire: Wire): boolean => wire.states()[0]?.connected === true;
 
-/** Both ways, now. */
+/** Asserts that requests currently succeed in both directions. */
 async function works(t: ExecutionContext, { world, a, b }: Pair): Promise<void> {
   for (const wire of [a, b]) wire.onRequest('echo', (_from, payload) => Promise.resolve(payload));
   t.is(await settle(world, a.request('b', 'echo', 1, { timeoutMs: 500 })), 1);
   t.is(await settle(world, b.request('a', 'echo', 2, { timeoutMs: 500 })), 2);
 }
 
-test('a connection of streams that the other side has forgotten is found out, and the next stream has a new one', async (t) => {
+test('a half-open stream connection is detected, its streams fail, and the next stream uses a new connection', async (t) => {
   const pair = await twoWires();
   const { world, network, a, b } = pair;
   b.onStream('say', async (_from, _header, stream) => {
     await stream.write(Uint8Array.of(7));
-    // It stays open, as a log that is followed.
+    // The stream stays open, like a followed container log.
   });
   const before = new Set(network.fabric.endsOf('b'));
   const first = await settle(world, a.openStream('b', 'say', {}));
@@ -80,7 +83,7 @@ test('a connection of streams that the other side has forgotten is found out, an
   t.deepEqual([...((await settle(world, third.read())) ?? [])], [7]);
 });
 
-test('who has taken streams learns as well that the other side has forgotten the connection', async (t) => {
+test('the side that accepted a stream also detects a half-open connection', async (t) => {
   const { world, network, a, b } = await twoWires();
   let ended = '';
   b.onStream('listen', async (_from, _header, stream) => {
@@ -93,7 +96,7 @@ test('who has taken streams learns as well that the other side has forgotten the
   t.regex(ended, /silent for/);
 });
 
-test('a long silence on a stream is no silence of the connection', async (t) => {
+test('a stream that is idle for a long time does not make its connection time out', async (t) => {
   const { world, a, b } = await twoWires();
   b.onStream('say', async (_from, _header, stream) => {
     await stream.read();
@@ -106,14 +109,14 @@ test('a long silence on a stream is no silence of the connection', async (t) => 
   t.deepEqual([...((await settle(world, stream.read())) ?? [])], [8]);
 });
 
-test('a peer that sends and never reads: what waits for it has an end, and so has the link', async (t) => {
+test('when a peer sends but never reads, the data buffered for it is bounded and the link is closed', async (t) => {
   const pair = await twoWires();
   const { world, network, a, b } = pair;
   const megabyte = new Uint8Array(1024 * 1024);
   a.onRequest('much', () => Promise.resolve(megabyte));
   network.fabric.setUnread('a', 'b', true);
   for (let i = 0; i < 200; i += 1) {
-    b.request('a', 'much', null, { timeoutMs: 60_000 }).catch(() => undefined); // Nobody reads the answers.
+    b.request('a', 'much', null, { timeoutMs: 60_000 }).catch(() => undefined); // a link on which one side receives nothing is reconnected, although the other direction still works
     await runFor(world, 10);
   }
   t.true(network.fabric.mostBuffered < 80 * 1024 * 1024, `${network.fabric.mostBuffered} bytes waited`);
@@ -138,18 +141,18 @@ test('a link of which one side hears nothing is begun anew, though the other sid
   await works(t, pair);
 });
 
-test('a link that ended before the other side had introduced itself is dialled again', async (t) => {
+test("a link that closed before the peer's hello arrived is dialled again", async (t) => {
   const pair = await twoWires();
   const { world, network, a, b } = pair;
   for (const end of network.fabric.endsOf('a')) end.spoil();
-  // In place of the other side's first word.
+  // Garbage arrives instead of the peer's hello.
   network.garble('a', Uint8Array.of(1, 2, 3));
   await runFor(world, 2000);
   t.true(isConnected(a) && isConnected(b));
   await works(t, pair);
 });
 
-test('bytes that are no frame end the link, which comes back; the node does not', async (t) => {
+test('bytes that are not a valid frame close the link, which reconnects, and the node keeps running', async (t) => {
   const pair = await twoWires();
   const { world, network, a, log } = pair;
   const prng = createPrng(5);
@@ -162,7 +165,7 @@ test('bytes that are no frame end the link, which comes back; the node does not'
   await works(t, pair);
 });
 
-test('a peer that is refused again and again is in the log once, until it was let in', async (t) => {
+test('a peer that is rejected repeatedly is logged as a warning only once, until it has been admitted again', async (t) => {
   let reason: string | undefined = 'b was removed from the cluster';
   const pair = await twoWires(() => reason);
   const { world, log } = pair;

@@ -1,4 +1,4 @@
-/** One end of a stream whose other end does not keep to the rules. */
+/** Tests of one end of a byte stream whose other end violates the protocol. */
 import test from 'ava';
 import { createStreamEnd, WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { BulkMessage } from '#src/consensus/wire/frames.ts';
@@ -14,7 +14,7 @@ function endOf(): { sent: BulkMessage[]; stream: ReturnType<typeof createStreamE
   return { sent, stream, bytes };
 }
 
-test('a reader may ask for no more than its window, whatever it promises', async (t) => {
+test('a stream writer never sends more than one window ahead, however much credit the reader grants', async (t) => {
   const { stream, bytes } = endOf();
   stream.receive(['w', 1, Number.MAX_SAFE_INTEGER]);
   const writing = stream.write(new Uint8Array(10 * WINDOW_BYTES));
@@ -27,7 +27,7 @@ test('a reader may ask for no more than its window, whatever it promises', async
   await writing;
 });
 
-test('chunks without bytes are not kept', async (t) => {
+test('a byte stream drops empty chunks', async (t) => {
   const { stream } = endOf();
   for (let i = 0; i < 10; i += 1) stream.receive(['d', 1, new Uint8Array(0)]);
   stream.receive(['d', 1, Uint8Array.of(7)]);

@@ -1,4 +1,6 @@
-/** Whoever has a certificate may send any bytes: the link ends, and nothing else does. */
+/**
+ * A peer with a valid certificate can send arbitrary bytes. That may close the link, but must not affect anything else.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { Packr } from 'msgpackr';
@@ -10,7 +12,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const hello: Hello = { protocol: PROTOCOL_VERSION, clusterId: 'c', node: 'b', incarnation: 'i', version: 'v' };
-/** Everything that msgpackr can say, not only what we do. */
+/** An encoder with all of msgpackr's features, including those that the protocol does not use. */
 const packr = new Packr({ structuredClone: true, moreTypes: true, useRecords: false });
 
 const word = fc.constantFrom(
@@ -45,7 +47,7 @@ const change = fc.record({ at: fc.nat(), to: fc.nat(255) });
 
 type Kind = 'peer' | 'bulk';
 
-/** A link that is only listened to; the two clocks' work is done at once. */
+/** Creates a link that only receives frames. Work scheduled on the clock runs immediately. */
 function listening(kind: Kind): { receive: (frame: Uint8Array) => void; closed: () => boolean } {
   let handle: ((frame: Uint8Array) => void) | undefined;
   let onClose: ((reason: string) => void) | undefined;
@@ -76,7 +78,7 @@ function listening(kind: Kind): { receive: (frame: Uint8Array) => void; closed: 
 }
 
 for (const kind of ['peer', 'bulk'] as const) {
-  test(`property: no frame on a ${kind} link throws`, (t) => {
+  test(`property: no frame received on a ${kind} link causes an exception`, (t) => {
     let ended = 0;
     const frame = fc
       .tuple(kind === 'peer' ? fc.array(message, { maxLength: 3 }) : message, fc.array(change, { maxLength: 2 }))

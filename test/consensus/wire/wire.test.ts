@@ -53,7 +53,7 @@ async function node(
     identity: overrides.identity ?? (await identityOf(name)),
     listen: { host: '127.0.0.1', port: 0 },
   });
-  // Also when an assertion fails: an open listener would keep the whole run waiting.
+  // Close the listener even when an assertion fails, or it would keep the test run from exiting.
   t.teardown(() => wire.close());
   return wire;
 }
@@ -62,7 +62,7 @@ function introduce(...wires: Wire[]): void {
   for (const a of wires) for (const b of wires) a.setAddress(b.self, `127.0.0.1:${b.port}`);
 }
 
-/** A busy machine is slow, not wrong. */
+/** The timeout is generous so that a busy machine does not fail the tests. */
 const PATIENCE_MS = 60_000;
 
 async function until(holds: () => boolean): Promise<void> {
@@ -77,7 +77,7 @@ async function until(holds: () => boolean): Promise<void> {
 const connected = (wire: Wire, name: string): boolean =>
   wire.states().some((state) => state.name === name && state.connected);
 
-test('messages, requests with faults, and streams with back-pressure between two nodes and to oneself', async (t) => {
+test('the wire carries messages, requests with Faults, and streams with back-pressure, between two nodes and from a node to itself', async (t) => {
   const a = await node(t, 'a');
   const b = await node(t, 'b');
   const got: unknown[] = [];
@@ -128,7 +128,7 @@ test('messages, requests with faults, and streams with back-pressure between two
   await Promise.all([a.close(), b.close()]);
 });
 
-test('each side of a link measures how far the other clock is ahead; a program that does not know of it is asked for nothing', async (t) => {
+test('both sides of a link measure the clock offset, and an older peer without this feature is sent no clock field', async (t) => {
   const clock = createClock();
   const a = await node(t, 'a', { clock: { ...clock, wallMs: () => clock.wallMs() + 600_000 } });
   const b = await node(t, 'b');
@@ -163,11 +163,11 @@ async function client(at: Wire, identity: LinkIdentity, clusterId = 'c1'): Promi
   return await connectClient({ transport: createTransport(), clock: createClock(), log, ...own });
 }
 
-test('a client that comes while a node starts is answered on its first link, as soon as the node can', async (t) => {
+test('a client that connects while a node is starting gets its response on the first link once the handler is registered', async (t) => {
   const a = await node(t, 'a');
   const early = await client(a, await identityOf('client:x', authority, [CLIENT_ORGANIZATION]));
   const answered = early.request('add', [1, 2], PATIENCE_MS);
-  // Its question is there by the time another link is.
+  // By the time another link is up, the client's request has arrived.
   introduce(a, await node(t, 'b'));
   await until(() => connected(a, 'b'));
   a.onClientRequest('other', () => Promise.resolve('other'));
@@ -176,7 +176,7 @@ test('a client that comes while a node starts is answered on its first link, as 
   early.close();
 });
 
-test('a client may ask what is open to clients, and is never taken for a member', async (t) => {
+test('a client can call only the methods registered for clients, and is never treated as a cluster member', async (t) => {
   const a = await node(t, 'a');
   const got: unknown[] = [];
   a.onMessage('raft', (from) => got.push(from));
@@ -206,7 +206,7 @@ test('a client may ask what is open to clients, and is never taken for a member'
 
   const foreign = await client(a, identity, 'c2');
   t.like(await t.throwsAsync(foreign.request('add', [], PATIENCE_MS), { instanceOf: Fault }), { code: 'WIRE_LOST' });
-  // Its certificate on a node's wire: the other side takes it for a client, which opens nothing to it.
+  // A node that uses the client's certificate is treated as a client by the other side, and gains no access.
   const disguised = await node(t, 'b', { identity });
   a.setAddress('b', `127.0.0.1:${disguised.port}`);
   disguised.setAddress('a', `127.0.0.1:${a.port}`);
@@ -218,7 +218,7 @@ test('a client may ask what is open to clients, and is never taken for a member'
   await Promise.all([a.close(), disguised.close()]);
 });
 
-test('a lost link fails what waits, tells who listens, and comes back by itself', async (t) => {
+test('a lost link fails pending requests, notifies disconnect listeners, and reconnects automatically', async (t) => {
   const identity = await identityOf('b');
   const a = await node(t, 'a');
   const b = await node(t, 'b', { identity });
@@ -241,10 +241,10 @@ test('a lost link fails what waits, tells who listens, and comes back by itself'
   t.pass();
 });
 
-test('when a node falls silent its streams end too, in whichever direction they were opened', async (t) => {
+test('when a node becomes unresponsive, its streams fail with WIRE_LOST, whichever side opened them', async (t) => {
   const real = createClock();
   let lateMs = 0;
-  // From some moment on each look at the clock finds that long ago nothing was heard.
+  // Once `lateMs` is set, each read of the clock jumps 6 seconds ahead, so the peer appears unresponsive.
   const clock: Clock = { ...real, monotonicMs: () => real.monotonicMs() + (lateMs > 0 ? (lateMs += 6000) : 0) };
   const a = await node(t, 'a');
   const b = await node(t, 'b', { clock });
@@ -268,7 +268,7 @@ test('when a node falls silent its streams end too, in whichever direction they 
   await b.close();
 });
 
-test('another cluster, a strange certificate and a second process of one name are refused with a reason', async (t) => {
+test('a node of another cluster, an untrusted certificate and a second process with the same name are rejected with a reason', async (t) => {
   const a = await node(t, 'a');
   const b = await node(t, 'b');
   introduce(a, b);
@@ -294,21 +294,21 @@ test('another cluster, a strange certificate and a second process of one name ar
   await Promise.all([a, b, foreign, stranger, twin].map((wire) => wire.close()));
 });
 
-/** Two lists in one another, each said once and pointed at twice, as msgpackr's structured clones have them. */
+/** Nested lists in msgpackr's structured-clone encoding, where a list is encoded once and referenced twice. */
 const SHARED = [0x92, 0xd6, 0x69, 0, 0, 0, 1, 0x91, 0, 0x92, 0xd6, 0x70, 0, 0, 0, 1, 0xd6, 0x70, 0, 0, 0, 1];
 
-test('a frame that is not of the protocol is a fault, never a crash', (t) => {
+test('decoding a malformed frame throws a WIRE_FRAME Fault and never crashes', (t) => {
   for (const bytes of [
     new Uint8Array(),
     new Uint8Array([0xc1]),
     encodeFrame(['zz', 1] as never),
     new Uint8Array([0x91, 0x93, 0xa1, 0x71, 0xff, 0x01]),
-    // ['m', 'raft', …] with a payload that a few more bytes would make as large as they like.
+    // ['m', 'raft', …] with a payload of shared references, which a few more bytes could expand to any size.
     new Uint8Array([0x91, 0x93, 0xa1, 0x6d, 0xa4, 0x72, 0x61, 0x66, 0x74, ...SHARED]),
-    // A deep nest: of lists, and of maps.
+    // Deeply nested lists and deeply nested maps.
     new Uint8Array(1_000_000).fill(0x91),
     new Uint8Array(1_000_000).fill(0x81),
-    // A list said to have 2^32 - 1 members.
+    // A list that claims to have 2^32 - 1 elements.
     new Uint8Array([0xdd, 0xff, 0xff, 0xff, 0xff, 0x01]),
   ]) {
     t.throws(() => decodePeerFrame(bytes), { code: 'WIRE_FRAME' });
@@ -316,7 +316,7 @@ test('a frame that is not of the protocol is a fault, never a crash', (t) => {
   }
 });
 
-test('names that every object has are no messages', (t) => {
+test('Object.prototype property names such as toString are rejected as message types', (t) => {
   for (const name of ['toString', 'valueOf', 'constructor', 'hasOwnProperty', '__proto__', '__defineGetter__']) {
     for (const rest of [[], [undefined], [1], [1, 2]]) {
       const message = [name, ...rest] as never;
@@ -326,15 +326,15 @@ test('names that every object has are no messages', (t) => {
   }
 });
 
-test('a frame with a byte too many is refused without a look at what stands before it', (t) => {
+test("a frame with a trailing byte is rejected, and the error does not include the frame's content", (t) => {
   const frame = Buffer.concat([encodeFrame([['m', 'raft', 'what stands before']]), Uint8Array.of(0)]);
   const fault = t.throws(() => decodePeerFrame(frame), { code: 'WIRE_FRAME' });
   t.notRegex(`${fault.message} ${String(fault.cause)}`, /what stands before/);
 });
 
 for (const kind of ['peer', 'bulk'] as const) {
-  test(`a peer has a bounded number of ${kind} links, and when they are closed it may have others`, async (t) => {
-    // For whom no link is ever silent, however long the others take to come.
+  test(`the number of ${kind} links per peer is limited, and the peer can open new ones after they close`, async (t) => {
+    // The clock is frozen so that no link times out, however long the other links take to connect.
     const clock = { ...createClock(), monotonicMs: () => 0 };
     const a = await node(t, 'a', { clock });
     const identity = await identityOf('b');
@@ -350,7 +350,7 @@ for (const kind of ['peer', 'bulk'] as const) {
     const refused = async (links: Link[]): Promise<string[]> => {
       const reasons: string[] = [];
       for (const link of links) link.onClose((reason) => reasons.push(reason));
-      // Everybody else is greeted.
+      // Every link that is not rejected receives a hello frame.
       const greeted = new Set<Link>();
       for (const link of links) link.onFrame(() => greeted.add(link));
       await until(() => greeted.size + reasons.length >= links.length);
@@ -359,7 +359,7 @@ for (const kind of ['peer', 'bulk'] as const) {
     const links: Link[] = [];
     for (let i = 0; i < LINKS_PER_PEER_MAX + 4; i += 1) links.push(await dial());
     const reasons = await refused(links);
-    // On a busy machine some fall silent before all are there.
+    // On a busy machine some links time out before all have connected.
     const full = reasons.filter((reason) => !reason.startsWith('silent for'));
     t.true(full.length > 0 && full.length <= 4, reasons.join());
     t.regex(full[0] ?? '', new RegExp(`${LINKS_PER_PEER_MAX} ${kind} links of b are open already`));
@@ -373,7 +373,7 @@ for (const kind of ['peer', 'bulk'] as const) {
   });
 }
 
-test('an agent may ask servers for what is opened to it, and servers may ask it for everything', async (t) => {
+test('an agent can call only the server methods opened to agents, while servers can call every method of an agent', async (t) => {
   const agent = await node(t, 'a', { identity: await identityOf('a', authority, [AGENT_ORGANIZATION]) });
   const server = await node(t, 'b');
   const got: unknown[] = [];
@@ -396,7 +396,7 @@ test('an agent may ask servers for what is opened to it, and servers may ask it 
   t.is(await (await server.openStream('a', 'kubelet.exec', {})).read(), undefined);
 });
 
-test('answers that come late are counted against the quickest, however far away the other side is', (t) => {
+test("the heartbeat counts ping replies as late relative to the fastest round trip, whatever the peer's distance", (t) => {
   for (const farMs of [1, 180]) {
     const { clock, move } = byHand();
     let count = 0;
@@ -418,7 +418,7 @@ test('answers that come late are counted against the quickest, however far away 
   }
 });
 
-test('an answer that waited for this thread is not late', (t) => {
+test('the heartbeat does not count a ping reply as late when the local event loop delayed it', (t) => {
   const { clock: inner, move } = byHand();
   const { clock, setBusy } = busyClock(inner);
   let count = 0;
@@ -437,7 +437,7 @@ test('an answer that waited for this thread is not late', (t) => {
   t.deepEqual(heartbeat.late, { answers: 60, late: 0 });
 });
 
-test('a ping that is due goes with the next frame, and alone when none leaves', (t) => {
+test('a due ping is sent with the next outgoing frame, or on its own if no frame is sent', (t) => {
   const { clock, move } = byHand();
   const pings: number[] = [];
   const heartbeat: Heartbeat = new Heartbeat(

@@ -1,4 +1,6 @@
-/** The words of a transcript. Each command does one thing to the lab, or states what must be true of it. */
+/**
+ * The commands of Raft transcripts. Each command either performs one action on the lab or asserts something about it.
+ */
 import type { RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -17,12 +19,15 @@ export class Script implements Interpreter {
   #lab: Lab | undefined;
   readonly #options: ScriptOptions;
 
-  /** For those who look on, or plant a mistake (../model). */
+  /** `options` are for observers and for planting bugs (see ../model). */
   constructor(options: ScriptOptions = {}) {
     this.#options = options;
   }
 
-  /** What there is to see; throws when a command makes no sense, an `expect` fails or an invariant is broken. */
+  /**
+   * Runs one command and returns its output. Throws if the command is invalid, an `expect` fails or an invariant is
+   * violated.
+   */
   run(line: string): string[] {
     const words = line.split(/\s+/);
     const quiet = words[0] === 'quietly';
@@ -44,7 +49,7 @@ export class Script implements Interpreter {
   }
 }
 
-/** nodes 3 learners 1 with inflightMessagesMax=3 */
+/** Creates the lab from a line such as `nodes 3 learners 1 with inflightMessagesMax=3`. */
 function createLab(args: string[], options: ScriptOptions): Lab {
   const count = number(args[0]);
   const learnerCount = args.includes('learners') ? number(args[args.indexOf('learners') + 1]) : 0;
@@ -64,7 +69,7 @@ function createLab(args: string[], options: ScriptOptions): Lab {
 }
 
 const commands: Record<string, (lab: Lab, args: string[]) => void> = {
-  /** begin n2 1 1 4 [term 5] [commit 2]: the log after the first entry, by terms */
+  /** `begin n2 1 1 4 [term 5] [commit 2]` sets a node's initial log after the first entry, as a list of terms. */
   begin(lab, [id = '', ...args]) {
     const end = args.findIndex((word) => Number.isNaN(Number(word)));
     const terms = (end < 0 ? args : args.slice(0, end)).map(number);
@@ -75,11 +80,11 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
   campaign(lab, [id = '']) {
     lab.timeOut(id);
   },
-  /** The others believe that their leader is silent. */
+  /** Makes these nodes consider their leader unreachable. */
   doubt(lab, ids) {
     for (const id of ids) lab.doubt(id);
   },
-  /** Until it leads, with everything delivered; for what is before the situation. */
+  /** Makes a node the leader and delivers all messages, without output. Used to set up a scenario. */
   elect(lab, [id = '']) {
     lab.quiet = true;
     for (let i = 0; lab.raft(id).role !== 'leader'; i += 1) {
@@ -94,7 +99,7 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
     const proposal = lab.drive(id, (raft) => raft.propose(data));
     if (!proposal.accepted) lab.say(`${id}: refused: ${proposal.reason}`);
   },
-  /** change n1 promote n4, or change n1 setVoters n2 n3 */
+  /** Proposes a configuration change, such as `change n1 promote n4` or `change n1 setVoters n2 n3`. */
   change(lab, [id = '', type, ...args]) {
     const [member = '', address = member] = args;
     if (type === 'addLearner') lab.addEmpty(member);
@@ -108,7 +113,7 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
       lab.say(`${id}: refused: ${messageOf(error)}`);
     }
   },
-  /** deliver n1->n2 [count]; all of the link when there is no count */
+  /** `deliver n1->n2 [count]` delivers the oldest messages of a link, or all of them without a count. */
   deliver(lab, [link, count]) {
     const [from, to] = endsOf(link);
     if (lab.deliver(from, to, limit(count)) === 0) lab.say('nothing');
@@ -122,48 +127,48 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
     }
     if (lost.length === 0) lab.say('nothing');
   },
-  /** The oldest message of the link is delivered, and stays. */
+  /** Delivers the oldest message of a link and keeps a copy queued. */
   repeat(lab, [link]) {
     const [from, to] = endsOf(link);
     const [envelope] = lab.bag.filter((one) => one.from === from && one.to === to);
     if (envelope) lab.bag.unshift({ ...envelope });
     lab.deliver(from, to, 1);
   },
-  /** The oldest of the link becomes the newest. */
+  /** Moves the oldest message of a link to the end of its queue. */
   postpone(lab, [link]) {
     const [from, to] = endsOf(link);
     const oldest = lab.take(from, to, 1);
     lab.bag.push(...oldest);
   },
-  /** cut n1->n3, or cut n3: all links of it */
+  /** `cut n1->n3` cuts one link, and `cut n3` cuts all links of a node. */
   cut(lab, ends) {
     for (const end of ends) {
       if (end.includes('->')) lab.cut.add(endsOf(end).join('>'));
       else for (const id of lab.members.keys()) if (id !== end) lab.cut.add(`${id}>${end}`).add(`${end}>${id}`);
     }
   },
-  /** mute n1->n2 append: messages of this type are lost */
+  /** `mute n1->n2 append` drops the messages of one type on a link. */
   mute(lab, [link, type = '']) {
     lab.cut.add(`${endsOf(link).join('>')} ${type}`);
   },
   heal(lab) {
     lab.cut.clear();
   },
-  /** persist n1 [count]: the oldest writes of those that wait now */
+  /** `persist n1 [count]` makes the oldest of the currently waiting writes durable. */
   persist(lab, [id = '', count]) {
     if (lab.persist(id, Math.min(limit(count), lab.member(id).writes.length)) === 0) lab.say('nothing');
   },
   tick(lab, [id = '', count = '1']) {
     for (let i = 0; i < number(count); i += 1) lab.drive(id, (raft) => raft.tick());
   },
-  /** time 5: so many milliseconds pass, for leases */
+  /** `time 5` advances the lease clock by that many milliseconds. */
   time(lab, [count]) {
     lab.nowMs += number(count);
   },
   stabilize(lab, ids) {
     lab.stabilize(ids.length > 0 ? ids : [...lab.members.keys()]);
   },
-  /** compact n1 [entries kept]: a durable snapshot, and the log before it forgotten */
+  /** `compact n1 [entries kept]` saves a durable snapshot and discards the log before it. */
   compact(lab, [id = '', keep = '0']) {
     lab.member(id).takeSnapshot(number(keep));
   },
@@ -179,11 +184,11 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
   unreachable(lab, [id = '', other = '']) {
     lab.drive(id, (raft) => raft.unreachable(other));
   },
-  /** crash n2 [writes that reach the disk all the same] */
+  /** `crash n2 [count]` crashes a node. `count` of its waiting writes still reach the disk. */
   crash(lab, [id = '', survive = '0']) {
     lab.crash(id, number(survive));
   },
-  /** damage n2 4: the disk of a crashed node has lost its log from entry 4 on */
+  /** `damage n2 4` makes a crashed node's disk lose its log from entry 4 on. */
   damage(lab, [id = '', from]) {
     if (!lab.member(id).damage(number(from))) lab.say(`${id}: nothing to lose`);
   },
@@ -194,7 +199,7 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
     for (const id of ids.length > 0 ? ids : lab.members.keys())
       lab.say(...(lab.member(id).up ? formatNode(lab.raft(id)) : [`${id}: down`]));
   },
-  /** The terms of a log that begins at 1. */
+  /** Prints the terms of each node's log, which must start at index 1. */
   log(lab, ids) {
     for (const id of ids.length > 0 ? ids : lab.members.keys())
       lab.say(`${id}: ${termsOf(lab, id).replaceAll(',', ' ')}`);
@@ -202,7 +207,10 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
   messages(lab) {
     lab.say(...lab.bag.map((envelope) => lab.describe(envelope)));
   },
-  /** expect n1 leader term 2 commit 3 terms 1,1,2 ... : pairs and roles; shows nothing, and no rewriting mends it */
+  /**
+   * `expect n1 leader term 2 commit 3 terms 1,1,2 ...` asserts roles and name-value pairs. It prints nothing, so
+   * rewriting the transcript cannot hide a failure.
+   */
   expect(lab, [id = '', ...facts]) {
     for (let i = 0; i < facts.length; i += 1) {
       const name = facts[i] ?? '';
@@ -244,7 +252,7 @@ const factsOf: Record<string, Fact> = {
     ofMember: true,
     get: (lab, id, member) => lab.raft(id).progress.get(member)?.replication.state ?? 'none',
   },
-  /** Reads answered so far, anywhere. */
+  /** The number of reads completed so far on any node. */
   reads: { get: (lab) => `${lab.reads.size}` },
 };
 

@@ -1,4 +1,4 @@
-/** What a transcript shows: messages, readies, nodes and configurations in short form. */
+/** Formats messages, Ready batches, nodes and configurations in the short form that transcripts show. */
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Configuration, Entry, Message, Ready } from '#src/consensus/raft/types.ts';
@@ -9,7 +9,7 @@ export function formatConfiguration({ voters, votersOutgoing, learners }: Config
   return `voters ${list(voters)}${outgoing}${learners.length > 0 ? ` learners ${list(learners)}` : ''}`;
 }
 
-/** index/term and what it holds. */
+/** Formats an entry as index/term, followed by its content. */
 export function formatEntry(entry: Entry): string {
   const id = `${entry.index}/${entry.term}`;
   if (entry.type === 'noop') return `${id} noop`;

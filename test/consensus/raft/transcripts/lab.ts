@@ -1,6 +1,6 @@
 /**
- * The cluster of a transcript: members of ../member.ts, links that hold what is sent until it is delivered,
- * disks that are durable when the script says so, and the checks of ../checks.ts after every command.
+ * The cluster of a transcript. Its members come from ../member.ts, its links queue messages until they are delivered,
+ * and its disks sync only on command. The checks of ../checks.ts run after every command.
  */
 import { bootstrapState, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { Raft, RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
@@ -24,10 +24,10 @@ export class Lab {
   readonly lines: string[] = [];
   readonly reads = new Map<number, number>();
   bag: Envelope[] = [];
-  /** "from>to": what is sent there is lost; "from>to type": messages of this type. */
+  /** The cut links. "from>to" drops all messages of a link, and "from>to type" only those of one type. */
   readonly cut = new Set<string>();
   quiet = false;
-  /** For leases. */
+  /** The current time, which leases use. */
   nowMs = 0;
   #isStarted = false;
   #readId = 0;
@@ -43,7 +43,7 @@ export class Lab {
   }) {
     this.#around = {
       config: { ...RAFT_DEFAULTS, ...options.config, mutations: new Set(options.mutations) },
-      // The shortest election timeouts, everywhere: scripts tick the node that they mean.
+      // All nodes get the shortest election timeout, because scripts tick the specific node that should time out.
       randomBelow: () => 0,
       nowMs: () => this.nowMs,
       started: (member, raft) => {
@@ -65,7 +65,7 @@ export class Lab {
       this.members.set(id, new Member(id, this.#around, begin));
   }
 
-  /** All that were never started; `begin` may change what is on their disks before. */
+  /** Starts all nodes that have never run. Before that, `begin` may change their disks. */
   startAll(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
@@ -93,7 +93,7 @@ export class Lab {
     member.start();
   }
 
-  /** Before the start: this log after the first entry, as if the node had lived through these terms. */
+  /** Sets a node's log after the first entry before it starts, as if it had been through these terms. */
   begin(id: NodeId, options: { terms: number[]; term: number; commitIndex: number }): void {
     const [first] = this.member(id).disk.entries;
     if (!first) throw new Error(`${id} has no first entry`);
@@ -115,13 +115,13 @@ export class Lab {
     return result as T;
   }
 
-  /** Silence until this node stands; how that goes is decided by the others. */
+  /** Ticks this node until it starts an election. The other nodes decide the outcome. */
   timeOut(id: NodeId): void {
     const ticks = this.raft(id).config.electionTimeoutTicks;
     for (let i = 0; i < ticks; i += 1) this.drive(id, (raft) => raft.tick());
   }
 
-  /** Let a node believe that its leader is silent, without a candidacy of its own. */
+  /** Makes a node consider its leader unreachable, without starting an election. */
   doubt(id: NodeId): void {
     this.drive(id, (raft) => {
       if (raft.leader !== undefined) raft.unreachable(raft.leader);
@@ -135,14 +135,14 @@ export class Lab {
     this.say(`${id}: ${asked ? `read #${read} asked` : 'read not possible: no leader is known'}`);
   }
 
-  /** The oldest of a link, up to `count`; how many there were. */
+  /** Delivers up to `count` of a link's oldest messages, and returns how many there were. */
   deliver(from: NodeId, to: NodeId, count: number): number {
     const due = this.take(from, to, count);
     for (const envelope of due) this.#arrive(envelope);
     return due.length;
   }
 
-  /** Remove the oldest of a link. */
+  /** Removes and returns up to `count` of a link's oldest messages. */
   take(from: NodeId, to: NodeId, count: number): Envelope[] {
     const due = this.bag.filter((envelope) => envelope.from === from && envelope.to === to).slice(0, count);
     this.bag = this.bag.filter((envelope) => !due.includes(envelope));
@@ -154,7 +154,7 @@ export class Lab {
       this.#put({ kind: 'snapshotEnd', from: envelope.to, to: envelope.from, transfer: envelope.transfer, ok: false });
   }
 
-  /** Among these nodes: deliver and write until nothing is left. */
+  /** Delivers messages and syncs writes among these nodes until none is left. */
   stabilize(ids: readonly NodeId[]): void {
     for (let steps = 0; steps < STABILIZE_STEPS_MAX; steps += 1) {
       const at = this.bag.findIndex(({ from, to }) => ids.includes(from) && ids.includes(to));
@@ -168,7 +168,7 @@ export class Lab {
     throw new Error(`not stable after ${STABILIZE_STEPS_MAX} steps`);
   }
 
-  /** The oldest writes reach the disk; how many. */
+  /** Makes up to `count` of the oldest writes durable, and returns how many there were. */
   persist(id: NodeId, count: number): number {
     const member = this.member(id);
     let done = 0;

@@ -1,4 +1,4 @@
-/** The words of transcripts about pure functions: configurations and their changes, and quorums. */
+/** The commands of the transcripts that test pure functions: configurations, configuration changes and quorums. */
 import {
   hasQuorum,
   isJoint,
@@ -13,7 +13,7 @@ import { configurationOf } from '../core.ts';
 import { formatConfiguration } from './format.ts';
 import type { Interpreter } from './transcript.ts';
 
-/** `voters n1 n2 [and n1 n3] [learners n4]`, then changes to it. */
+/** Interprets `voters n1 n2 [and n1 n3] [learners n4]`, followed by changes to that configuration. */
 export class ConfigurationScript implements Interpreter {
   #current: Configuration = configurationOf([]);
 
@@ -40,8 +40,9 @@ function change(type: string, args: string[]): ConfigurationChange {
 }
 
 /**
- * commit n1 n2 n3 [and n1 n4] have n1=5 n2=3: the index that is committed (who is not named has nothing)
- * vote n1 n2 n3 [and n1 n4] yes n1 n2 no n3: won, lost or open
+ * Interprets the quorum commands:
+ * - `commit n1 n2 n3 [and n1 n4] have n1=5 n2=3` prints the committed index. A node that is not named has no entries.
+ * - `vote n1 n2 n3 [and n1 n4] yes n1 n2 no n3` prints whether the vote is won, lost or open.
  */
 export class QuorumScript implements Interpreter {
   run(line: string): string[] {
@@ -68,7 +69,7 @@ function parseConfiguration(words: string[]): Configuration {
   );
 }
 
-/** The words after each of these, and those before the first under ''. */
+/** Groups the words by the keyword from `names` that precedes them. Words before the first keyword are under ''. */
 function sections(words: string[], names: string[]): Record<string, string[]> {
   const found: Record<string, string[]> = {};
   let name = '';

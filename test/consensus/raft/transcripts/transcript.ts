@@ -1,6 +1,7 @@
 /**
- * A transcript: comment lines, commands at the margin, and below each, indented, what was seen. Replaying it
- * must show the same; with KONTIKI_REWRITE=1 what is seen takes its place (and a reader says whether it is right).
+ * A transcript has comment lines, unindented commands, and each command's output indented below it. A replay must
+ * produce the same output. With KONTIKI_REWRITE=1 the actual output replaces the recorded one, and a person has to
+ * review it.
  */
 import { messageOf } from '#src/base/fault.ts';
 
@@ -8,7 +9,7 @@ export interface Interpreter {
   run(line: string): string[];
 }
 
-/** The text with what is seen now. Throws with the line of a command that fails. */
+/** Returns the transcript with the current output. If a command fails, throws with its line. */
 export function replay(text: string, interpreter: Interpreter): string {
   const result: string[] = [];
   for (const [at, line] of text.split('\n').entries()) {

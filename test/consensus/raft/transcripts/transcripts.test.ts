@@ -1,7 +1,7 @@
 /**
- * Transcripts: the situations that etcd-io/raft tests by scripts (README.md has the table), in our words. What
- * they show is compared line by line; `expect` lines say what matters and are not rewritten.
- * KONTIKI_REWRITE=1 writes what is seen into the files.
+ * Runs our own transcripts for the situations that etcd-io/raft tests with scripts (README.md has the table). Their
+ * output is compared line by line. `expect` lines assert the important facts and are never rewritten. KONTIKI_REWRITE=1
+ * writes the actual output into the files.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
@@ -24,7 +24,7 @@ const folders: [string, () => Interpreter][] = [
 for (const [path, interpreter] of folders) {
   const folder = new URL(path, import.meta.url);
   for (const name of readdirSync(folder).filter((file) => file.endsWith('.txt'))) {
-    test(`transcript ${path.slice(2)}${name}`, (t) => {
+    test(`the Raft transcript ${path.slice(2)}${name} replays with its recorded output`, (t) => {
       const file = new URL(name, folder);
       const text = readFileSync(file, 'utf8');
       const seen = replay(text, interpreter());
@@ -35,7 +35,7 @@ for (const [path, interpreter] of folders) {
   }
 }
 
-/** No transcript meets them; ../traps.test.ts does, and test/consensus/replica/doubt.test.ts. */
+/** The planted bugs that no transcript detects. ../traps.test.ts and test/consensus/replica/doubt.test.ts do. */
 const UNNOTICED: RaftMutation[] = [
   'read-answer-of-old-life',
   'candidate-cuts-within-term',
@@ -48,10 +48,10 @@ const UNNOTICED: RaftMutation[] = [
   'learner-ahead-of-voters',
 ];
 
-/** A whole test run has a trap for each (../traps.test.ts), and looks for some here. */
+/** The planted bugs to try. A normal run tries only some here, because ../traps.test.ts has a trap for each. */
 const PLANTED = RAFT_MUTATIONS.filter((_mutation, at) => isLong || at % 4 === 0);
 
-test('each mistake planted in the core changes what some transcript shows', (t) => {
+test('each bug planted in the Raft core changes the output of some transcript', (t) => {
   const folder = new URL('./', import.meta.url);
   const texts = readdirSync(folder)
     .filter((name) => name.endsWith('.txt'))
@@ -61,7 +61,7 @@ test('each mistake planted in the core changes what some transcript shows', (t) 
       try {
         return replay(text, new Script({ mutations: [mutation] })) !== text;
       } catch {
-        return true; // an `expect`, an invariant or an assertion of the core
+        return true; // An `expect`, an invariant check or an assertion in the core failed.
       }
     });
     t.log(`${mutation}: ${noticed?.[0] ?? 'not noticed'}`);

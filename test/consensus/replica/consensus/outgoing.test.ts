@@ -31,7 +31,7 @@ const toBoth = (message: Message): { to: NodeId; message: Message }[] => [
   { to: 'c', message },
 ];
 
-test('entries and heartbeats go to all members at once', (t) => {
+test('a leader sends entries and heartbeats to all members immediately', (t) => {
   const { outgoing, sent } = leader();
   outgoing.send(toBoth(append([1], 0, 0)));
   outgoing.send(toBoth({ type: 'heartbeat', term: 1, commitIndex: 0, context: 1 }));
@@ -43,7 +43,7 @@ test('entries and heartbeats go to all members at once', (t) => {
   ]);
 });
 
-test('news of the commit index travel with the next entries, or alone when none come', (t) => {
+test('a new commit index is sent with the next entries, or on its own after a short delay', (t) => {
   const { outgoing, sent, move } = leader();
   outgoing.send(toBoth(append([], 1, 1)));
   move(1);
@@ -55,7 +55,7 @@ test('news of the commit index travel with the next entries, or alone when none 
   ]);
 });
 
-test('newer news take the place of older ones, and wait no longer for it', (t) => {
+test('a newer commit index replaces a pending one without extending the delay', (t) => {
   const { outgoing, sent, move } = leader();
   outgoing.send([{ to: 'c', message: append([], 1, 1) }]);
   move(1);
@@ -64,7 +64,7 @@ test('newer news take the place of older ones, and wait no longer for it', (t) =
   t.deepEqual(sent, [[2, 'c', 'entries  commit 2']]);
 });
 
-test('a member whose caller waits for the commit is told at once, and once', (t) => {
+test('a member whose caller waits for a commit gets that commit index immediately, and only once', (t) => {
   const { outgoing, sent, move } = leader();
   outgoing.awaits('c', 2);
   outgoing.send([{ to: 'c', message: append([], 1, 1) }]);

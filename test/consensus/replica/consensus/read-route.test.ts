@@ -3,7 +3,10 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { ReadRoute } from '#src/consensus/replica/consensus/read-route.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-/** The leader a. `round` and `heartbeat` return who was sent to at once, and `move` who was later. */
+/**
+ * Creates the ReadRoute of the leader a. `round` and `heartbeat` return the immediate recipients, and `move` returns
+ * the delayed ones.
+ */
 function leader(voters: NodeId[] = ['a', 'b', 'c']) {
   const hand = byHand();
   const others = voters.filter((id) => id !== 'a');
@@ -40,7 +43,7 @@ function leader(voters: NodeId[] = ['a', 'b', 'c']) {
   };
 }
 
-test('who answers first is asked alone', (t) => {
+test('a read confirmation round goes only to the follower that responded first', (t) => {
   const { round, answer } = leader();
   t.is(round(), 'b1 c1');
   answer('c', 'b');
@@ -49,14 +52,14 @@ test('who answers first is asked alone', (t) => {
   t.is(round(), 'c3');
 });
 
-test('of five members, the two that answer first are asked', (t) => {
+test('with five members, a read confirmation round goes to the two fastest followers', (t) => {
   const { round, answer } = leader(['a', 'b', 'c', 'd', 'e']);
   t.is(round(), 'b1 c1 d1 e1');
   answer('e', 'c', 'b');
   t.is(round(), 'c2 e2');
 });
 
-test('when it is late the others are asked, and who answers then is asked from now on', (t) => {
+test('if the preferred follower is late, a read round goes to the others, and the one that responds becomes preferred', (t) => {
   const { round, answer, move } = leader();
   round();
   answer('c');
@@ -67,7 +70,7 @@ test('when it is late the others are asked, and who answers then is asked from n
   t.is(round(), 'b3');
 });
 
-test('a read that is answered in time leaves nothing to send', (t) => {
+test('a read round that is confirmed in time is never sent to the other followers', (t) => {
   const { round, answer, move } = leader();
   round();
   answer('c');
@@ -76,7 +79,7 @@ test('a read that is answered in time leaves nothing to send', (t) => {
   t.is(move(100), '');
 });
 
-test('a round that follows before the answer does not put off the others', (t) => {
+test('further read rounds do not postpone the fallback to the other followers', (t) => {
   const { round, answer, move } = leader();
   round();
   answer('c');
@@ -87,7 +90,7 @@ test('a round that follows before the answer does not put off the others', (t) =
   t.is(move(2), 'b4');
 });
 
-test('heartbeats that are due go to all, and every member hears its leader while there are only reads', (t) => {
+test('periodic heartbeats still reach every follower while the load is only reads', (t) => {
   const { round, heartbeat, answer, move } = leader();
   t.is(heartbeat(), 'b0 c0');
   round();
@@ -102,7 +105,7 @@ test('heartbeats that are due go to all, and every member hears its leader while
   t.is(heard.filter((to) => to.includes('b')).length, 2);
 });
 
-test('all are asked again each second, and by a new leader', (t) => {
+test('a read round goes to all followers once a second, and after a new term begins', (t) => {
   const { round, answer, move, newTerm } = leader();
   round();
   answer('c');

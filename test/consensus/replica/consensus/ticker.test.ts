@@ -2,7 +2,7 @@ import test from 'ava';
 import { Ticker } from '#src/consensus/replica/consensus/ticker.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-/** Something that is due after so many ticks, unless it is put off. */
+/** Creates a Ticker with an election timeout of `timeoutTicks`, which a heartbeat resets. */
 function waiting(
   timeoutTicks: number,
   { judges = true, alone = false } = {},
@@ -10,10 +10,10 @@ function waiting(
   hand: ReturnType<typeof byHand>;
   ticker: Ticker;
   heartbeat: () => void;
-  /** Any other message. */
+  /** Delivers a message other than a heartbeat. */
   message: () => void;
   elections: number[];
-  /** When the housekeeping was done. */
+  /** The times at which the housekeeping ran. */
   looks: number[];
 } {
   const hand = byHand();
@@ -48,7 +48,7 @@ function waiting(
   return { hand, ticker, heartbeat, message, elections, looks };
 }
 
-test('an election is due after as many ticks as with one timer each, in a fifth of the wake-ups', (t) => {
+test('the Ticker starts an election at the same time as with one timer per tick, with a fifth of the wake-ups', (t) => {
   const { hand, elections } = waiting(30);
   hand.move(299);
   t.deepEqual(elections, []);
@@ -57,13 +57,13 @@ test('an election is due after as many ticks as with one timer each, in a fifth 
   t.true(hand.wakes() <= 7, `${hand.wakes()} wake-ups`);
 });
 
-test('a member without others wakes twice a second: its heartbeats reach no one', (t) => {
+test('the Ticker of a single member wakes only twice a second, because it has no one to send heartbeats to', (t) => {
   const { hand } = waiting(5, { judges: false, alone: true });
   hand.move(10_000);
   t.true(hand.wakes() <= 21, `${hand.wakes()} wake-ups`);
 });
 
-test('heartbeats of a leader at rest bring about the housekeeping, and no timer wakes this member', (t) => {
+test("an idle leader's heartbeats trigger a follower's housekeeping, so no timer has to wake it", (t) => {
   const { hand, heartbeat, elections, looks } = waiting(45);
   for (let i = 0; i < 50; i += 1) {
     hand.move(200);
@@ -76,7 +76,7 @@ test('heartbeats of a leader at rest bring about the housekeeping, and no timer 
   t.deepEqual(elections, [10_450]);
 });
 
-test('a heartbeat in between puts it off by its whole length: time before it does not count after it', (t) => {
+test("a heartbeat resets the Ticker's election timeout to its full length", (t) => {
   const { hand, heartbeat, elections } = waiting(30);
   for (let i = 0; i < 10; i += 1) {
     hand.move(290);
@@ -89,17 +89,17 @@ test('a heartbeat in between puts it off by its whole length: time before it doe
   t.is(elections.length, 1);
 });
 
-test('after a standstill the messages that wait are seen first', (t) => {
+test('after a process pause, the Ticker lets queued messages be handled before it starts an election', (t) => {
   const { hand, heartbeat, elections } = waiting(30);
   hand.move(20);
-  hand.move(5000, 4000); // The timer comes four seconds late.
+  hand.move(5000, 4000); // The timer fires four seconds late.
   t.deepEqual(elections, []);
   heartbeat();
   hand.move(250);
   t.deepEqual(elections, []);
 });
 
-test('also when another message comes before the heartbeats and before the late timer', (t) => {
+test('after a process pause, the Ticker starts no election even if another message precedes the queued heartbeats', (t) => {
   const { hand, heartbeat, message, elections } = waiting(30);
   hand.move(20);
   hand.stand(5000);
@@ -109,14 +109,14 @@ test('also when another message comes before the heartbeats and before the late 
   heartbeat();
   hand.move(290);
   t.deepEqual(elections, []);
-  // And the next standstill is another.
+  // A second pause gets the same treatment.
   hand.stand(5000);
   hand.move(0);
   t.deepEqual(elections, []);
 });
 
 for (const late of [15, 25, 60, 250]) {
-  test(`where every timer comes ${late} ms late, an election is due nevertheless, and again`, (t) => {
+  test(`the Ticker still starts elections repeatedly when every timer fires ${late} ms late`, (t) => {
     const { hand, elections } = waiting(30);
     hand.move(10_000, late);
     const [first = Infinity, second = Infinity] = elections;
@@ -124,7 +124,7 @@ for (const late of [15, 25, 60, 250]) {
     t.true(second < Infinity);
   });
 
-  test(`where every timer comes ${late} ms late, a heartbeat is not later than that`, (t) => {
+  test(`when every timer fires ${late} ms late, the Ticker delays heartbeats by no more than that`, (t) => {
     const { hand, elections: beats } = waiting(5, { judges: false });
     hand.move(10_000, late);
     t.true(beats.length >= Math.floor(10_000 / (50 + late + 10)), `${beats.length} heartbeats`);
@@ -132,7 +132,7 @@ for (const late of [15, 25, 60, 250]) {
 }
 
 for (const everyMs of [0.5, 1, 4]) {
-  test(`messages each ${everyMs} ms, seen before a timer that is due, keep no heartbeat and no election back`, (t) => {
+  test(`messages every ${everyMs} ms that are handled before a due timer delay neither heartbeats nor elections`, (t) => {
     for (const judges of [false, true]) {
       const { hand, message, elections: due } = waiting(5, { judges });
       while (hand.clock.monotonicMs() < 5000) {
@@ -144,7 +144,7 @@ for (const everyMs of [0.5, 1, 4]) {
   });
 }
 
-test('stopped, it wakes no more', (t) => {
+test('a stopped Ticker no longer fires', (t) => {
   const { hand, ticker, elections } = waiting(3);
   ticker.stop();
   hand.move(1000);
