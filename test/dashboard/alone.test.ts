@@ -1,4 +1,7 @@
-/** The page in a browser, at servers without nodes: other clusters, large ones, and how long and how much it takes. */
+/**
+ * Browser tests of the dashboard against API servers without nodes: additional clusters, large clusters, load time and
+ * memory use.
+ */
 import { randomUUID } from 'node:crypto';
 import { brotliCompressSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
@@ -53,7 +56,7 @@ async function opened(
   return page;
 }
 
-/** By its kubeconfig: it is added on the page, looked at, and changed. */
+/** Adds another cluster in the dashboard by its kubeconfig, then views and changes it. */
 async function seeAnother(t: ExecutionContext, page: Page): Promise<void> {
   const far = await realServer();
   t.teardown(async () => await far.stop());
@@ -91,7 +94,7 @@ async function seeAnother(t: ExecutionContext, page: Page): Promise<void> {
 const PODS_MANY = 10_000;
 const KINDS_MANY = 300;
 
-/** As a Deployment of many copies, and as many kinds as operators bring along. */
+/** Fills the cluster with as many Pods as a large Deployment has, and as many kinds as operators install. */
 async function fill({ registry, replica }: PageServer): Promise<void> {
   const client = registry.clientFor(ADMIN);
   const pods = { group: '', version: 'v1', resource: 'pods' };
@@ -110,7 +113,8 @@ async function fill({ registry, replica }: PageServer): Promise<void> {
   }
   const spec = { nodeName: 'n1', containers: [{ name: 'web', image: 'web:1' }] };
   await client.create(pods, { metadata: { name: 'web-0', namespace: 'default' }, spec } as KubeObject, {});
-  // The others are its copies in the store: to create them would take longer than all that is looked at here.
+  // The other Pods are copied directly into the store, because creating them through the API would take longer than the
+  // rest of the test.
   const key = '/registry/core/pods/default/web-';
   const first = decodeValue(replica.store.get(`${key}0`)!);
   const copies = Array.from({ length: PODS_MANY - 1 }, (_, at) => {
@@ -121,7 +125,10 @@ async function fill({ registry, replica }: PageServer): Promise<void> {
   replica.apply(copies);
 }
 
-/** How much comes over the wire until somebody who has never been there sees something, and when. A package has its files compressed. */
+/**
+ * Checks the bytes transferred and the time until a first-time visitor sees content. A released package serves its
+ * files compressed.
+ */
 async function requireQuick(
   t: ExecutionContext,
   { server, browser }: { server: PageServer; browser: Browser },
@@ -142,7 +149,7 @@ async function requireQuick(
 }
 
 const STEPS_AN_HOUR = 6;
-/** A day passes in a list that changes all the time. */
+/** Simulates a day with the page open on a list that changes constantly, and checks memory use. */
 async function leaveOpen(t: ExecutionContext, { server, page }: { server: PageServer; page: Page }): Promise<void> {
   const session = await page.context().newCDPSession(page);
   const heap = async (): Promise<number> => {
@@ -167,12 +174,12 @@ async function leaveOpen(t: ExecutionContext, { server, page }: { server: PageSe
   await pass(22);
   const after = await heap();
   t.log(`${before.toFixed(1)} MB after two hours, ${after.toFixed(1)} MB after a day`);
-  // So much is left when each change leaves 2 KB.
+  // The margin equals a leak of 2 KB per change.
   t.true(after < before * 1.1 + 0.7, `${before} MB became ${after} MB`);
 }
 
 needs('chromium', CHROMIUM !== undefined)(
-  'other clusters on the page; 10,000 Pods and 300 kinds; a page that is open for a day',
+  'the dashboard shows other clusters, handles 10,000 Pods and 300 kinds, and leaks no memory when open for a day',
   async (t) => {
     t.timeout(400_000);
     const server = await pageServer();
@@ -226,7 +233,7 @@ const wrong: [what: string, change: (text: string) => string, says: RegExp][] = 
   ],
 ];
 for (const [what, change, says] of wrong)
-  test(`a kubeconfig is refused by name: ${what}`, (t) => {
+  test(`an unusable kubeconfig is rejected with a specific message: ${what}`, (t) => {
     const pems = { authorityPem: 'a', certificatePem: 'b', privateKeyPem: 'c' };
     const text = change(kubeconfigOf({ port: 1, ...pems }));
     t.throws(() => accessIn('berlin', new TextEncoder().encode(text)), { message: says });

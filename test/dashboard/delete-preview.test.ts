@@ -1,4 +1,4 @@
-/** What is deleted together with an object, as the page tells it before the deletion. */
+/** Tests of the dashboard's delete preview, which lists the dependents that would be deleted with an object. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { owned, ownedBy } from '#src/dashboard/delete-preview.ts';
@@ -13,13 +13,13 @@ const ownedOf = (name: string, ...owners: string[]): KubeObject => ({
   },
 });
 
-test('owners of owners count, and an object with another owner stays', (t) => {
+test('the delete preview includes indirect dependents, and omits an object that has another owner', (t) => {
   const objects = [ownedOf('c', 'b'), ownedOf('b', 'a'), ownedOf('shared', 'a', 'other'), ownedOf('both', 'a', 'c')];
   t.deepEqual(ownedBy(['a'], objects), { kinds: [{ kind: 'ConfigMap', count: 3, names: ['b', 'c', 'both'] }] });
   t.deepEqual(ownedBy(['other'], objects), { kinds: [] });
 });
 
-test('objects of every kind count, custom resources too; kinds that the user may not list are told to be missing', async (t) => {
+test('the delete preview covers all kinds including custom resources, and is marked partial if the user may not list some', async (t) => {
   const f = await apiFixture();
   const place = { namespace: 'default' };
   const create = (resource: string, object: object) =>

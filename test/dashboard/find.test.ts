@@ -1,4 +1,4 @@
-/** Finding objects by a part of their name, and the charts of their lives. */
+/** Tests of the dashboard's search by partial name, and of its lifecycle diagrams. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createFind, namespacesOf } from '#src/dashboard/find.ts';
@@ -7,7 +7,7 @@ import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
 
 const CONFIG_MAPS = { group: '', version: 'v1', resource: 'configmaps' };
 
-test('the best match comes first, and only what the user may list is found', async (t) => {
+test('the dashboard search ranks the best match first and finds only objects that the user may list', async (t) => {
   const f = await apiFixture();
   for (const [namespace, name] of [
     ['default', 'cobweb'],
@@ -30,7 +30,7 @@ test('the best match comes first, and only what the user may list is found', asy
   t.deepEqual(await names('web', { user: 'ann', groups: ['system:authenticated'] }), []);
 });
 
-test('a namespace in which somebody may read only ConfigMaps is theirs to choose', async (t) => {
+test('the namespace picker offers a namespace in which the user may read only ConfigMaps', async (t) => {
   const f = await apiFixture();
   const rbac = (resource: string) => ({ group: 'rbac.authorization.k8s.io', version: 'v1', resource });
   const metadata = { name: 'settings', namespace: 'kube-public' };
@@ -50,7 +50,7 @@ test('a namespace in which somebody may read only ConfigMaps is theirs to choose
   t.deepEqual(await f.run(namespacesOf(of, { user: 'ben', groups: ['system:authenticated'] })), []);
 });
 
-test('every arrow of a life leads from a state or a group to a state', (t) => {
+test('every transition in a lifecycle diagram leads from a known state or group to a known state', (t) => {
   for (const [kind, { initial, states, arrows }] of Object.entries(livesOfPage())) {
     const known = new Set(states.flatMap(({ name, group }) => [name, group]));
     t.true(known.has(initial), kind);

@@ -1,5 +1,6 @@
 /**
- * Charts become the objects that Helm makes of them. The manifests in test/fixtures/helm are from Helm 4.1.4:
+ * Tests that the dashboard renders charts to the same objects as Helm. The manifests in test/fixtures/helm are from
+ * Helm 4.1.4:
  *   helm template r1 CHART -n shop --is-upgrade --no-hooks --kube-version v1.35.0 [-f VALUES]
  */
 import { createHash } from 'node:crypto';
@@ -36,15 +37,15 @@ const CHART = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\n' };
 const one = async (template: string, lookup?: Cluster['lookup']): Promise<Rendered> =>
   await rendered({ ...CHART, 'templates/a.yaml': template }, {}, lookup);
 
-test('a chart with parts, a library and most functions gives the manifest that Helm gives, to the letter', async (t) => {
+test("a chart with subcharts, a library chart and most template functions renders to exactly Helm's manifest", async (t) => {
   const files = filesOf(fixture('chart.txtar'));
   t.is((await rendered(files)).manifest.trim(), fixture('manifest.txt').trim());
-  // A null takes away what the chart or its part has set.
+  // A null value removes a default of the chart or its subchart.
   const values = { gone: { x: null }, other: { deep: { a: null }, colour: 'green' }, nameOverride: 'changed-' };
   t.is((await rendered(files, values)).manifest.trim(), fixture('manifest-with-values.txt').trim());
 });
 
-test('a template that looks for objects gets them, and hooks and notes stand apart from the manifest', async (t) => {
+test("a chart template's lookup returns cluster objects, and hooks and notes are kept separate from the manifest", async (t) => {
   const asked: string[] = [];
   const text = `a: {{ (lookup "v1" "Secret" "shop" "db").data.a }}{{ (lookup "v1" "Secret" "shop" "db").data.a }}
 ---
@@ -61,12 +62,12 @@ metadata: { name: move, annotations: { helm.sh/hook: "pre-upgrade, post-install"
   t.is(found.notes, 'Go to r1');
 });
 
-test('random texts have the asked length, and a UUID its form', async (t) => {
+test('in chart templates, randAlphaNum returns the requested length and uuidv4 a well-formed UUID', async (t) => {
   const { manifest } = await one('a: "{{ randAlphaNum 12 }}"\nb: {{ uuidv4 }}');
   t.regex(manifest, /a: "[a-zA-Z\d]{12}"\nb: [\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}\n/);
 });
 
-test('an upgrade needs the stored manifest to be reproduced, but for what depends on chance or time', async (t) => {
+test('a Helm upgrade requires that the renderer reproduces the stored manifest, except for random and time-dependent values', async (t) => {
   const template =
     'a: {{ .Values.a | title }}\nb: {{ randAlpha 4 }}\nc: {{ now | date "2006" }}\nd: {{ .Release.IsInstall }}';
   const next = await readChart(new Uint8Array(await archiveOf('boat', CHART)));
@@ -106,11 +107,11 @@ const REFUSED: [title: string, template: string, why: RegExp][] = [
   ['it runs itself', '{{ define "a" }}{{ include "a" . }}{{ end }}{{ include "a" . }}', /templates inside each other/],
 ];
 for (const [title, template, why] of REFUSED)
-  test(`refused with the name of the template: ${title}`, async (t) => {
+  test(`the chart renderer rejects a template and names it in the error: ${title}`, async (t) => {
     await t.throwsAsync(one(template), { instanceOf: ChartProblem, message: why });
   });
 
-test('an archive that is no chart is refused, and so is one that lacks a part', async (t) => {
+test('an archive that is not a valid chart is rejected, and so is a chart that lacks a subchart', async (t) => {
   const bytes = new Uint8Array(await archiveOf('boat', CHART));
   const why = async (archive: Uint8Array<ArrayBuffer>): Promise<string> =>
     (await t.throwsAsync(readChart(archive), { instanceOf: ChartProblem }))?.message ?? '';
@@ -128,7 +129,9 @@ test('an archive that is no chart is refused, and so is one that lacks a part', 
 
 type Answers = Record<string, string | Uint8Array | { status: number; location?: string }>;
 
-/** A server of this test on the loopback. `localhost` is asked at the address where it listens. */
+/**
+ * Starts a test HTTP server on the loopback interface. Requests to `localhost` go to the address on which it listens.
+ */
 async function serverOf(t: ExecutionContext, answers: Answers) {
   const asked: string[] = [];
   const server = createServer(({ url = '' }, response) => {
@@ -155,7 +158,7 @@ const entry = (version: string, url: string, more = ''): string =>
 const indexWith = (...entries: string[]): string =>
   `apiVersion: v1\nentries:\n  boa:\n${entry('9.0.0', 'boa.tgz')}  boat:\n${entries.join('')}  boats:\n${entry('8.0.0', 'boats.tgz')}generated: now\n`;
 
-test('a repository that is named gives the versions of a chart and its archive, also on the loopback', async (t) => {
+test("a configured chart repository provides a chart's versions and archive, even on a loopback address", async (t) => {
   const archive = new Uint8Array(await archiveOf('boat', CHART));
   const digest = createHash('sha256').update(archive).digest('hex');
   const answers: Answers = {
@@ -191,7 +194,7 @@ test('a repository that is named gives the versions of a chart and its archive, 
   t.deepEqual(await chartsOf(undefined).versions('boat'), []);
 });
 
-test('an index leads to no local address of another server, by address, by name or on a detour', async (t) => {
+test('a repository index cannot direct a download to another local server, by IP address, host name or redirect', async (t) => {
   const other = await serverOf(t, { '/boat.tgz': 'secret' });
   const answers: Answers = {
     '/detour.tgz': { status: 302, location: `${other.byName}/boat.tgz` },
@@ -214,7 +217,7 @@ test('an index leads to no local address of another server, by address, by name 
   t.deepEqual(other.asked, []);
 });
 
-test('an index may be JSON or empty, and what is none is refused', (t) => {
+test('versionsIn accepts a JSON or empty repository index and rejects text that is not an index', (t) => {
   const json = JSON.stringify({ entries: { boat: [{ version: '1.0.0', urls: ['a.tgz'] }, { version: 1 }, null] } });
   t.is(versionsIn(json, 'boat').length, 1);
   t.deepEqual(versionsIn(json, 'constructor'), []);
@@ -228,6 +231,6 @@ for (const url of [
   'https://ann:secret@charts.example',
   'https://a.example/$(id)',
 ])
-  test(`no URL of a repository: ${url}`, (t) => {
+  test(`an invalid chart repository URL is rejected: ${url}`, (t) => {
     t.throws(() => repositoriesIn({ shop: url }), { message: /^'shop' is '.*'; it must be the https:\/\/ or http:/ });
   });

@@ -1,4 +1,4 @@
-/** What the first page of the dashboard says about objects. */
+/** Tests of the object problems and recent changes shown on the dashboard's overview page. */
 import test from 'ava';
 import { PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -49,7 +49,7 @@ const waiting = (reason: string, message: string): Pod['status'] => ({
   ],
 });
 
-test('the Pods of a Deployment that fail for the same reason are one trouble, with the reason', (t) => {
+test("the overview groups a Deployment's Pods that fail for the same reason into one problem with that reason", (t) => {
   const pods = ['a', 'b', 'c'].map((name) => pod(name, { status: waiting('ImagePullBackOff', 'no such image') }));
   const troubles = troublesIn({ ...none, pods, replicaSets: [set] }, NOW);
   t.is(troubles.length, 1);
@@ -57,7 +57,7 @@ test('the Pods of a Deployment that fail for the same reason are one trouble, wi
   t.is(troubles[0]?.reason, 'web: no such image');
 });
 
-test('a Pod that starts, has finished or is ready is no trouble', (t) => {
+test('the overview reports no problem for a Pod that is starting, finished or ready', (t) => {
   const ready = { type: 'Ready', status: 'True' };
   const pods = [
     pod('starts', { status: waiting('ContainerCreating', '') }),
@@ -67,7 +67,7 @@ test('a Pod that starts, has finished or is ready is no trouble', (t) => {
   t.deepEqual(troublesIn({ ...none, pods }, NOW), []);
 });
 
-test('a Pod that no scheduler takes is a trouble after its first half minute; one with gates waits', (t) => {
+test('the overview reports a Pod that no scheduler handles after 30 seconds, and shows a gated Pod as waiting', (t) => {
   const alone = (name: string, parts: object): Pod => {
     const one = pod(name, { spec: { schedulerName: 'defualt-scheduler', containers: [] }, ...parts });
     const { ownerReferences: _none, ...metadata } = one.metadata;
@@ -88,7 +88,7 @@ test('a Pod that no scheduler takes is a trouble after its first half minute; on
   t.deepEqual(troublesIn({ ...none, pods: pods.slice(0, 1) }, Date.parse(OLD) + 10_000), []);
 });
 
-test('a cordoned node is told, with the time since it is', (t) => {
+test('the overview reports a cordoned node with the time at which it was cordoned', (t) => {
   const taints = [{ key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' as const, timeAdded: LATELY }];
   const ready = { type: 'Ready', status: 'True' as const, lastTransitionTime: OLD };
   const nodes = [
@@ -111,7 +111,7 @@ test('a cordoned node is told, with the time since it is', (t) => {
   );
 });
 
-test('certificates that have ended or end soon, with what the authority said of a new one', (t) => {
+test("the overview reports expired and soon-expiring certificates, with the authority's response to the renewal", (t) => {
   const served = (name: string, days: number, life = 90): Served => ({
     kind: 'Ingress',
     namespace: 'shop',
@@ -152,7 +152,7 @@ test('certificates that have ended or end soon, with what the authority said of 
   t.is(change?.what, 'has an expired certificate (Secret tls)');
 });
 
-test('an autoscaler that cannot measure, and one that may not scale further', (t) => {
+test('the overview reports a HorizontalPodAutoscaler that cannot get metrics or has reached its maximum', (t) => {
   const scaler = (name: string, type: string, status: string, reason: string) => ({
     metadata: { name, namespace: 'shop' },
     spec: { maxReplicas: 3, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name } },
@@ -172,7 +172,7 @@ test('an autoscaler that cannot measure, and one that may not scale further', (t
   );
 });
 
-test('scaling is told once; the steps of a new version are none', (t) => {
+test('the overview lists each scaling of a Deployment once, and does not list rollout steps as scaling', (t) => {
   const deployment = (name: string) => ({
     metadata: { name, uid: name, namespace: 'shop', creationTimestamp: '2026-12-20T09:00:00Z' },
     spec: { selector: {}, template: {} },
@@ -199,7 +199,7 @@ test('scaling is told once; the steps of a new version are none', (t) => {
   );
 });
 
-test('a node that is silent comes before all others', (t) => {
+test('the overview lists an unresponsive node before all other problems', (t) => {
   const nodes = [
     {
       metadata: { name: 'n2' },
@@ -213,7 +213,7 @@ test('a node that is silent comes before all others', (t) => {
   t.like(first, { kind: 'Node', name: 'n2', state: 'Silent', reason: 'no word since 09:58' });
 });
 
-test('a quota that allows no Pods is a trouble of its Deployment', (t) => {
+test('the overview reports a ResourceQuota that blocks new Pods as a problem of the Deployment', (t) => {
   const conditions = [{ type: 'ReplicaFailure', status: 'True', message: 'exceeded quota: team' }];
   const deployments = [
     {
@@ -225,7 +225,7 @@ test('a quota that allows no Pods is a trouble of its Deployment', (t) => {
   t.like(troublesIn({ ...none, deployments }, NOW)[0], { state: 'NoPods', reason: 'exceeded quota: team' });
 });
 
-test('changes of the last hour: new versions and restarts, not what is older', (t) => {
+test('the overview lists the rollouts and restarts of the last hour, but not older ones', (t) => {
   const version = {
     metadata: {
       ...set.metadata,

@@ -1,4 +1,4 @@
-/** The company's login, in a browser, at an issuer of the test on the loopback. */
+/** Browser tests of OpenID Connect single sign-on, against a test issuer on the loopback interface. */
 import { visit } from './pages/fair.ts';
 import { createHash, generateKeyPairSync, sign } from 'node:crypto';
 import type { ExecutionContext } from 'ava';
@@ -17,7 +17,7 @@ interface Grant {
   redirect: string;
 }
 
-/** An issuer that asks nobody for a password: its page has a button. */
+/** Starts a test issuer whose login page has only a button and needs no password. */
 async function issuer(t: ExecutionContext) {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'issuer', validityDays: 1 });
@@ -41,7 +41,7 @@ async function issuer(t: ExecutionContext) {
     return `${text}.${sign('sha256', Buffer.from(text), privateKey).toString('base64url')}`;
   };
 
-  /** RFC 7636 §4.6: the code is worth something only with the text behind its hash. */
+  /** RFC 7636 §4.6 (PKCE): the code is valid only with the verifier that matches its challenge. */
   function tokenFor(form: URLSearchParams, authorization = ''): [status: number, answer: object] {
     const code = form.get('code') ?? '';
     const grant = grants.get(code);
@@ -106,7 +106,7 @@ async function issuer(t: ExecutionContext) {
 }
 
 needs('chromium', CHROMIUM !== undefined)(
-  'people sign in where their company does, and out on all nodes',
+  'users sign in to the dashboard through an OpenID Connect issuer, and signing out applies to all nodes',
   async (t) => {
     t.timeout(120_000);
     const { state, authorityPem } = await issuer(t);
@@ -167,7 +167,7 @@ needs('chromium', CHROMIUM !== undefined)(
     await page.getByText('the ID token belongs to another attempt').waitFor();
     state.nonce = undefined;
 
-    // Somebody leads a browser to the end of an attempt that is not its own.
+    // A browser is sent to the callback URL of a login that it did not start.
     await begin();
     const address = (await page.getByRole('link', { name: 'I am Jane' }).getAttribute('href')) ?? '';
     await context.clearCookies();

@@ -1,4 +1,4 @@
-/** The overview's views of the node's cache. */
+/** Tests of how the dashboard's overview reads from the node's cache. */
 import test from 'ava';
 import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -8,7 +8,7 @@ import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 
-test('who asks while the cluster cannot answer is answered when it can, also after minutes', async (t) => {
+test('an overview request made while the cluster has no leader is answered once it recovers, even minutes later', async (t) => {
   const f = await apiFixture();
   let isLost = true;
   const client: Client = {

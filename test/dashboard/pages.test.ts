@@ -1,4 +1,7 @@
-/** People at the dashboard: Chromium drives each page against a real cluster of three nodes, one of which dies on the way, and axe-core looks for what would shut somebody out. */
+/**
+ * End-to-end test of the dashboard. Chromium visits each page against a real three-node cluster, one node is killed
+ * during the test, and axe-core checks accessibility.
+ */
 import type { ExecutionContext } from 'ava';
 import type { Browser, Page } from 'playwright-core';
 import { CHROMIUM, dashboardLab, goTo, openDashboard } from '#test/support/dashboard.ts';
@@ -42,7 +45,7 @@ async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<v
     ['#/overview', 'Unschedulable'],
     ['#/list/core/pods', pod],
     ['#/list/core/events', 'Scheduled'],
-    // Can be listed, and not watched.
+    // This resource can be listed but not watched.
     ['#/list/core/componentstatuses', 'etcd-0'],
     ['#/object/apps/deployments/default/huge', 'Suggested fix:'],
     [`#/object/core/pods/default/${pod}`, 'No problems found.'],
@@ -51,7 +54,7 @@ async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<v
     [`#/object/core/pods/default/${pod}/life`, 'From running'],
     [`#/object/core/pods/default/${pod}/yaml`, 'apiVersion'],
     ['#/object/core/configmaps/default/notes', '<img src=x'],
-    // The line may reach the history of its node only now.
+    // The page follows the log, because the line may reach the node's log history late.
     ['#/logs?text=bold&labelSelector=app%3Dweb&follow=true', 'hello red <b>bold</b>'],
     ['#/object/core/pods/default/gone/logs', 'No matching lines.'],
     ['#/members', 'is the leader'],
@@ -77,7 +80,8 @@ async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<v
     await goTo(page, hash);
     await page.locator('main').getByText(sees).first().waitFor();
     await requireFair(t, page, hash);
-    // Browsers cut all connections when a network of the machine changes, and the page begins again by itself.
+    // Browsers drop all connections when a network interface of the machine changes. The page then reconnects by
+    // itself.
     await page.getByText('Not up to date').waitFor({ state: 'detached' });
   }
   await goTo(page, `#/object/core/pods/default/${pod}/terminal`);
@@ -90,7 +94,7 @@ async function seeEachPage(t: ExecutionContext, lab: Lab, page: Page): Promise<v
 
 async function lookBack(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   const then = new Date().toISOString();
-  // The store is asked for moments of a second.
+  // The object history has a resolution of one second.
   await page.waitForTimeout(1_500);
   await lab.kubectl('patch', 'configmap', 'notes', '--type=merge', '-p', '{"data":{"colour":"red"}}');
   await goTo(page, `#/time?at=${then}&kind=${encodeURIComponent('|configmaps')}`);
@@ -126,7 +130,7 @@ async function openTrace(t: ExecutionContext, page: Page): Promise<void> {
   t.not(await page.title(), '1', 'text stays text');
 }
 
-/** By keys alone: find an object, and filter a list. */
+/** Finds an object and filters a list using only the keyboard. */
 async function useKeys(t: ExecutionContext, page: Page): Promise<void> {
   await goTo(page, '#/list/apps/deployments');
   await page.getByRole('link', { name: 'huge' }).waitFor();
@@ -179,7 +183,7 @@ async function editTogether(t: ExecutionContext, lab: Lab, page: Page): Promise<
     return stdout.includes('green') && stdout;
   });
   t.like(JSON.parse(written), { colour: 'green', size: 'large' });
-  // An undo keeps what others have written since.
+  // Undo keeps the changes that others have made in the meantime.
   await lab.kubectl('patch', 'configmap', 'notes', '--type=merge', '-p', '{"data":{"size":"small"}}');
   await page.getByRole('button', { name: 'Undo', exact: true }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
@@ -188,7 +192,7 @@ async function editTogether(t: ExecutionContext, lab: Lab, page: Page): Promise<
   t.like(JSON.parse(stdout), { colour: 'blue', size: 'small' });
 }
 
-/** By the command line, in the tab in which somebody was when the session ended. */
+/** Signs in again through the command line, in the tab that was open when the session expired. */
 async function goOn(lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/object/core/configmaps/default/notes');
   await page.getByRole('heading', { name: 'notes' }).waitFor();
@@ -202,7 +206,7 @@ async function goOn(lab: Lab, page: Page): Promise<void> {
 }
 
 async function loseSession(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
-  // The next user must not see what this list holds.
+  // The next user must not see the contents of this list.
   await goTo(page, '#/list/core/nodes');
   await page.locator('main a[href^="#/object/core/nodes/"]').first().waitFor();
   await page.getByRole('button', { name: 'Sign out' }).click();
@@ -216,7 +220,7 @@ async function loseSession(t: ExecutionContext, lab: Lab, page: Page): Promise<v
   await goTo(page, '#/object/core/configmaps/default/notes/yaml');
   await editor(page).waitFor();
   await replaceInEditor(page, 'blue', 'orange');
-  // Its tokens end with it, also for the new account of that name.
+  // Deleting the ServiceAccount invalidates its tokens, even if an account with the same name is created again.
   await lab.kubectl('delete', 'serviceaccount', 'writer');
   await lab.kubectl('create', 'serviceaccount', 'writer');
   await page.keyboard.press('Control+Enter');
@@ -230,7 +234,7 @@ async function loseSession(t: ExecutionContext, lab: Lab, page: Page): Promise<v
 }
 
 needs('chromium and kubectl', CHROMIUM !== undefined && kubectlPath !== undefined)(
-  'the dashboard: each page, by keys, through the death of a leader, edited by two at once, and after the end of a session',
+  'the dashboard works on every page, by keyboard, through a leader failure, with concurrent edits and after a session expires',
   async (t) => {
     t.timeout(420_000);
     const it = await dashboardLab(3);
@@ -241,11 +245,11 @@ needs('chromium and kubectl', CHROMIUM !== undefined && kubectlPath !== undefine
     t.is((await lab.kubectl('create', 'serviceaccount', 'writer')).code, 0);
     const applied = await lab.apply(OBJECTS);
     t.is(applied.code, 0, applied.stderr);
-    // Too large for the copy that 'kubectl apply' keeps.
+    // This object is too large for the last-applied annotation of 'kubectl apply'.
     const big = await lab.execWith(JSON.stringify(BIG), 'kubectl', 'create', '-f', '-');
     t.is(big.code, 0, big.stderr);
     await lab.kubectl('wait', '--for=condition=Available', 'deployment/web', '--timeout=60s');
-    // The other nodes of a cluster are measured through the one that is asked.
+    // The metrics of the other nodes are collected through the node that receives the request.
     await eventually('the figures of all nodes', 10_000, async () => {
       const { stdout } = await lab.kubectl('top', 'nodes', '--no-headers');
       return stdout.match(/^n\d .*\d%/gm)?.length === 3;

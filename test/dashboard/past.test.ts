@@ -1,4 +1,7 @@
-/** The cluster as it was at any moment of the last day, and what differs between two moments. */
+/**
+ * Tests of the object history: the cluster's state at any moment of the last day, and the differences between two
+ * moments.
+ */
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +21,7 @@ import { steadyAt } from '#test/support/clock-reading.ts';
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
 
-/** A server with the real parts between its store and the file. */
+/** Creates an API server with the real components between its store and the history file. */
 async function fixture(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-past-'));
   let part: Part | undefined;
@@ -107,7 +110,7 @@ const shortly = ({ changed }: ChangedThen): string[] =>
     [kind, name, what, ...fields.map(({ path, from, to }) => `${path}: ${from} → ${to}`)].join(' '),
   );
 
-test('each moment of the day has its objects, also after a restart, and two moments differ by what was done between them', async (t) => {
+test('the object history returns the objects at any moment, also after a restart, and the changes between two moments', async (t) => {
   const f = await fixture(t);
   await f.record();
   await f.run(f.admin.create(CONFIG_MAPS, map('stays', { a: '1' }), {}));
@@ -128,7 +131,7 @@ test('each moment of the day has its objects, also after a restart, and two mome
   await f.pass(MINUTE_MS);
   await patch('green');
   await f.run(f.admin.create(CONFIG_MAPS, map('comes', {}), {}));
-  // What was written a moment ago is there, too.
+  // The history also includes a write made just now.
   t.deepEqual(shortly(await f.changed({ since: second })), [
     'ConfigMap comes made',
     'ConfigMap colours changed data.sky: red → green',
@@ -153,7 +156,7 @@ test('each moment of the day has its objects, also after a restart, and two mome
   t.is((await f.was({ at: second, ...CONFIG_MAPS, ...place, name: 'goes' })).status, 404);
 });
 
-test('no value of a Secret is kept, only which entry was set anew', async (t) => {
+test('the object history stores no Secret values, only which keys changed', async (t) => {
   const f = await fixture(t);
   await f.record();
   const data = { user: btoa('ann'), password: btoa('first-word') };
@@ -171,7 +174,7 @@ test('no value of a Secret is kept, only which entry was set anew', async (t) =>
   for (const word of ['first-word', 'other-word']) t.false((JSON.stringify(answer) + text).includes(btoa(word)));
 });
 
-test('people see the past of what they may list at present, and bad questions are refused by name', async (t) => {
+test('users see the history only of objects that they may list now, and invalid queries are rejected with a reason', async (t) => {
   const f = await fixture(t);
   await f.record();
   const since = f.at();
@@ -185,7 +188,7 @@ test('people see the past of what they may list at present, and bad questions ar
   const wrong = await f.ask({ url: '/ui/api/changed?since=yesterday' });
   t.is(wrong.status, 400);
   t.regex(wrong.text, /since is 'yesterday'; it must be a duration such as/);
-  // Objects as they were before the history began are known to nobody; what has changed is told from its first moment on.
+  // States from before the start of the history are unavailable. Changes are reported from the start of the history on.
   const early = await f.ask({ url: '/ui/api/changed?since=2001-01-01T00:00:00Z&until=2001-01-02T00:00:00Z' });
   t.is(early.status, 410);
   t.regex(early.text, /history starts at/);
@@ -195,7 +198,7 @@ test('people see the past of what they may list at present, and bad questions ar
   t.notRegex(changesText(await f.changed({ since }), true), /the history starts there/);
 });
 
-test('a quiet cluster writes nothing: heartbeats, leases and Events are no changes', async (t) => {
+test('heartbeats, Leases and Events do not count as changes, so an idle cluster writes nothing to the object history', async (t) => {
   const f = await fixture(t);
   const nodes = { group: '', version: 'v1', resource: 'nodes' };
   const beat = (lastHeartbeatTime: string) => ({
@@ -214,7 +217,7 @@ test('a quiet cluster writes nothing: heartbeats, leases and Events are no chang
   t.is(f.size(), size);
 });
 
-test('the file keeps to its size and age, and says since when it knows everything', (t) => {
+test('the object history file stays within its size and age limits, and reports from when it is complete', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-past-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   let nowMs = 1_000_000;
@@ -241,7 +244,7 @@ test('the file keeps to its size and age, and says since when it knows everythin
   t.is(history.reach()?.sinceMs, nowMs - HOUR_MS);
 });
 
-test('fields that differ are named as in YAML, lists by the names in them', (t) => {
+test('fieldChanges names changed fields by their YAML path, and list items by their name', (t) => {
   const pod = (image: string, phase: string, env: object[] = []) =>
     ({ kind: 'Pod', spec: { containers: [{ name: 'web', image, env }] }, status: { phase } }) as never;
   t.deepEqual(fieldChanges(pod('a:1', 'Pending'), pod('a:2', 'Running', [{ name: 'A', value: '1' }])), {
@@ -255,14 +258,14 @@ test('fields that differ are named as in YAML, lists by the names in them', (t) 
   t.like(fieldChanges(pod('a:1', 'Pending'), pod('a:1', 'Running')), { isStatus: true });
 });
 
-test('when the store has given up changes that were not told, the history begins anew, and says so', async (t) => {
+test('when the store compacts changes that were not yet recorded, the object history restarts and reports its new start', async (t) => {
   const f = await fixture(t);
   await f.record();
   const early = f.at();
   await f.run(f.admin.create(CONFIG_MAPS, map('notes', { a: '1' }), {}));
   await f.record();
   await f.run(f.admin.create(CONFIG_MAPS, map('unseen', {}), {}));
-  // As if this node had been away for long.
+  // This simulates a node that was offline for a long time.
   f.replica.compact(f.replica.store.revision);
   await f.pass(MINUTE_MS);
   await f.record();
@@ -275,7 +278,7 @@ test('when the store has given up changes that were not told, the history begins
   t.deepEqual(shortly(await f.changed({ since: late })), ['ConfigMap notes deleted']);
 });
 
-test('a file of the first format opens whole', (t) => {
+test('an object history file of format 1 opens with all its data', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-past-'));
   const path = join(directory, 'objects.db');
   writeFileSync(path, gunzipSync(readFileSync(new URL('../fixtures/objects/format-1.db.gz', import.meta.url))));
@@ -299,7 +302,7 @@ test('a file of the first format opens whole', (t) => {
   );
 });
 
-test('a right in a namespace does not reach the objects of an earlier namespace of that name', async (t) => {
+test('a permission in a namespace does not reveal the history of an earlier namespace with the same name', async (t) => {
   const f = await fixture(t);
   const namespaces = { group: '', version: 'v1', resource: 'namespaces' };
   const team = { namespace: 'team' };

@@ -1,4 +1,7 @@
-/** A port of a Pod in the browser: who gets in, and what passes through. The "Pod" is a server on loopback. */
+/**
+ * Tests of opening a Pod's port in the browser: who gets access, and what is forwarded. The "Pod" is a server on
+ * loopback.
+ */
 import { createServer, type Server } from 'node:http';
 import { connect, createServer as createTcp, type AddressInfo, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -12,7 +15,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { gateOf } from '#test/support/gate.ts';
 import { freePort } from '#test/support/ingress-proxy.ts';
 
-/** A connection as the kubelet of a Pod makes it. */
+/** Opens a connection like the one that the kubelet makes to a Pod. */
 async function dial(port: number): Promise<ByteStream> {
   const socket: Socket = connect(port, '127.0.0.1');
   await new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('error', reject));
@@ -82,7 +85,7 @@ async function fixture(ports?: number[]) {
 
 const ANN = { user: 'ann', groups: ['system:authenticated'] };
 
-test('the browser that asked gets in, with its own headers and cookies and not the key; nobody else does', async (t) => {
+test('only the browser that opened a forwarded port gets access, and its headers and cookies pass through without the access key', async (t) => {
   const f = await fixture();
   const site = createServer((request, response) => {
     const { authorization, cookie } = request.headers;
@@ -107,14 +110,14 @@ test('the browser that asked gets in, with its own headers and cookies and not t
   t.is((await f.ask(door.port, '/', own)).status, 401, 'after the session');
 });
 
-test('a port that speaks something else is told', async (t) => {
+test('opening a port in the browser fails with a clear message if the port does not speak HTTP or is unreachable', async (t) => {
   const f = await fixture();
   const other = createTcp((socket) => void socket.end('220 mail.example ESMTP\r\n'));
   await t.throwsAsync(f.open(await portOf(t, other)), { message: /does not speak HTTP; use kubectl port-forward/ });
   await t.throwsAsync(f.open(1), { message: /cannot be reached/ });
 });
 
-test('a node in a container opens only the ports that are forwarded to the browser', async (t) => {
+test("a node in a container listens only on the ports that are published to the browser's machine", async (t) => {
   const site = (): Promise<number> =>
     portOf(
       t,

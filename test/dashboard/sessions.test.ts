@@ -1,4 +1,4 @@
-/** Signing in at the dashboard, and requests that other sites make a browser send. */
+/** Tests of signing in to the dashboard, and of cross-site requests. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -54,7 +54,7 @@ async function fixture() {
   return { ...f, tokenOf, bearer, pass, withdrawn };
 }
 
-test('a certificate opens a login, the login one session, and the API knows its user until it ends', async (t) => {
+test('a client certificate gets a login token, which opens one session that authenticates its user until it expires', async (t) => {
   const f = await fixture();
   const login = f.tokenOf(
     await f.ask({ method: 'POST', url: '/ui/login', client: { commonName: 'ann', organizations: ['team'] } }),
@@ -75,7 +75,7 @@ test('a certificate opens a login, the login one session, and the API knows its 
   t.is((await f.ask({ url: '/api/v1/pods', ...f.bearer(session) })).status, 401);
 });
 
-test('a session ends when the certificate with which it began is withdrawn', async (t) => {
+test('a dashboard session ends when the certificate that started it is revoked', async (t) => {
   const f = await fixture();
   const client = { commonName: 'ann', organizations: ['system:masters'], fingerprint: 'f1' };
   const login = f.tokenOf(await f.ask({ method: 'POST', url: '/ui/login', client }));
@@ -86,11 +86,11 @@ test('a session ends when the certificate with which it began is withdrawn', asy
   t.is((await f.ask({ url: '/api/v1/pods', ...f.bearer(session) })).status, 401);
 });
 
-test('a login and a sign-out count on all nodes, and the store learns no token', async (t) => {
+test('a used login token and a sign-out apply on all nodes, and no token is written to the store', async (t) => {
   const f = await fixture();
   const client = { commonName: 'ann', organizations: [] };
   const login = f.tokenOf(await f.ask({ method: 'POST', url: '/ui/login', client }));
-  // Another node, with the same store and the same key.
+  // This simulates another node with the same store and the same key.
   const { registry, clock } = f;
   const keys = registry.tokens;
   const other = createSessions({ keys, clock, random: createSimRandom(createPrng(3)), registry });
@@ -109,7 +109,7 @@ test('a login and a sign-out count on all nodes, and the store learns no token',
   t.false([login, token].some((one) => stored.includes(one.split('.')[2] ?? '')));
 });
 
-test('the owner of a certificate ends all their sessions, and may sign in again at once', async (t) => {
+test('a user with a certificate can end all their dashboard sessions and sign in again immediately', async (t) => {
   const f = await fixture();
   const client = { commonName: 'ann', organizations: [] };
   const signIn = async (): Promise<string> => {
@@ -132,7 +132,7 @@ test('the owner of a certificate ends all their sessions, and may sign in again 
   t.is(await statusWith(await signIn()), 200);
 });
 
-test('all sessions have ended: also one that an open login would begin; one session ends alone, beside a certificate', async (t) => {
+test('signing out with a session token ends only that session; signing out everywhere also invalidates unused login tokens', async (t) => {
   const f = await fixture();
   const client = { commonName: 'ann', organizations: [] };
   const logins = [];
@@ -149,7 +149,7 @@ test('all sessions have ended: also one that an open login would begin; one sess
   t.is((await open(logins[2])).status, 401);
 });
 
-test('records of tokens that are over are removed with the next one', async (t) => {
+test('records of expired tokens are deleted when the next token is spent', async (t) => {
   const f = await fixture();
   const spent = () => f.replica.store.range({ from: '/kontiki/spent', to: '/kontiki/spent~', ...WHOLE_RANGE }).count;
   const spend = (id: string) => {
@@ -166,7 +166,7 @@ test('records of tokens that are over are removed with the next one', async (t) 
   t.is(spent(), 1);
 });
 
-test('without a certificate there is no login, and a session ends with the certificate behind it', async (t) => {
+test('a dashboard login requires a client certificate, and the session expires no later than that certificate', async (t) => {
   const f = await fixture();
   t.is((await f.ask({ method: 'POST', url: '/ui/login', client: false })).status, 401);
   const expiresMs = f.clock.wallMs() + 60_000;
@@ -176,7 +176,7 @@ test('without a certificate there is no login, and a session ends with the certi
   t.true((opened.json as { expiresMs: number }).expiresMs <= expiresMs);
 });
 
-test('the page allows its own scripts only, and marks the styles that they make anew each time', async (t) => {
+test("the dashboard's Content-Security-Policy allows only its own scripts, and styles with a new nonce for each page load", async (t) => {
   const f = await fixture();
   const pages = [await f.ask({ url: '/ui/', client: false }), await f.ask({ url: '/ui/', client: false })];
   const nonces = pages.map(({ text }) => /content="(\w{32})"/.exec(text)?.[1]);
@@ -187,13 +187,13 @@ test('the page allows its own scripts only, and marks the styles that they make 
   t.is((await f.ask({ url: '/ui/../secret.js', client: false })).status, 404);
 });
 
-test('consensus is for administrators, and for those with a role for the path', async (t) => {
+test("the dashboard's members endpoint serves administrators and denies users without a role for its path", async (t) => {
   const f = await fixture();
   t.is((await f.ask({ url: '/ui/api/members' })).status, 200);
   t.is((await f.ask({ url: '/ui/api/members', client: { commonName: 'ann', organizations: [] } })).status, 403);
 });
 
-test('people who may not list namespaces learn of those in which they may list Pods', async (t) => {
+test('users who may not list namespaces still get the namespaces in which they may list Pods', async (t) => {
   const f = await fixture();
   const ann = { commonName: 'ann', organizations: [] };
   const create = (url: string, body: object) =>
@@ -209,7 +209,7 @@ test('people who may not list namespaces learn of those in which they may list P
   t.true(((await f.ask({ url: '/ui/api/namespaces' })).json as string[]).includes('default'));
 });
 
-test('a stranger learns nothing, and nobody may ask without end', async (t) => {
+test('the dashboard API rejects anonymous requests and limits the concurrent requests of each user', async (t) => {
   const f = await fixture();
   t.is((await f.ask({ url: '/ui/api/namespaces', client: false })).status, 401);
   const turns = new UserTurns();
@@ -240,16 +240,17 @@ const sites: [title: string, method: string, headers: Record<string, string>, is
   ['a page behind a proxy', 'POST', { 'sec-fetch-site': 'cross-site', 'x-forwarded-for': '192.0.2.1' }, false],
 ];
 for (const [title, method, headers, isOther] of sites)
-  test(`does another site ask: ${title}`, (t) => t.is(isFromOtherSite({ method, headers } as never), isOther));
+  test(`isFromOtherSite classifies a request: ${title}`, (t) =>
+    t.is(isFromOtherSite({ method, headers } as never), isOther));
 
-test('the certificate that a browser shows unasked does not count for another site', async (t) => {
+test('a client certificate that the browser sends automatically does not authorize a cross-site request', async (t) => {
   const f = await fixture();
   const url = '/api/v1/secrets';
   t.is((await f.ask({ url, headers: { 'sec-fetch-site': 'same-origin', 'sec-fetch-mode': 'cors' } })).status, 200);
   t.is((await f.ask({ url, headers: { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'websocket' } })).status, 403);
 });
 
-test('an opened port is in the audit log, as the right of port-forward that it is', async (t) => {
+test('opening a port from the dashboard appears in the audit log as a port-forward request', async (t) => {
   const lines: string[] = [];
   const random = createSimRandom(createPrng(2));
   const keys = await tokenKeys();

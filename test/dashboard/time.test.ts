@@ -1,11 +1,11 @@
-/** The page 'Time': which revisions can still be read, and what has become of the objects of then. */
+/** Tests of the dashboard's Time page: which revisions can still be read, and how objects have changed since then. */
 import test from 'ava';
 import { momentsNow } from '#src/dashboard/recent-revisions.ts';
 import { compareRows, type ThenRow } from '#src/page/time/compare.ts';
 
 const clock = { wallMs: () => 1_000_000, monotonicMs: () => 50_000 } as never;
 
-test('moments have the times of the wall clock, and only revisions whose objects are still there', (t) => {
+test('the Time page lists moments with wall-clock times, and omits compacted revisions', (t) => {
   const moments = () => [10, 20, 30].map((revision, at) => ({ revision, atMs: 40_000 + at * 1_000 }));
   const now = momentsNow({ clock, moments, compactedRevision: () => 20 });
   t.deepEqual(now, {
@@ -17,7 +17,7 @@ test('moments have the times of the wall clock, and only revisions whose objects
   });
 });
 
-test('of a long history moments are left out evenly, and the newest stays', (t) => {
+test('the Time page thins out a long history to 600 moments and keeps the newest', (t) => {
   const all = Array.from({ length: 3600 }, (_, at) => ({ revision: at + 1, atMs: at }));
   const { moments } = momentsNow({ clock, moments: () => all, compactedRevision: () => 0 });
   t.is(moments.length, 600);
@@ -33,7 +33,7 @@ const row = (name: string, uid: string, version = '1'): ThenRow => ({
   cells: [name],
 });
 
-test('what has changed since then comes first; an object that was made anew under its name is gone, and new', (t) => {
+test('compareRows lists changed objects first, and shows an object re-created under its name as both gone and new', (t) => {
   const then = [row('same', 'a'), row('web', 'b'), row('db', 'c'), row('job', 'd')];
   const now = [row('same', 'a'), row('web', 'b', '2'), row('db', 'e')];
   t.deepEqual(

@@ -1,4 +1,7 @@
-/** What the page makes of texts and objects: levels of log lines, entries of Secrets, containers, forms, releases. */
+/**
+ * Tests of how the dashboard interprets text and objects: log levels, Secret entries, containers, forms and Helm
+ * releases.
+ */
 import test from 'ava';
 import { parseAllDocuments } from 'yaml';
 import { asBefore, bytesOf, entriesOf, nameTrouble, withEntry } from '#src/page/edit/entries.ts';
@@ -18,9 +21,10 @@ const levels: [line: string, level: string | undefined][] = [
   ['0 errors found', undefined],
   ['an error was avoided', undefined],
 ];
-for (const [line, level] of levels) test(`the level of: ${line}`, (t) => t.is(levelOf(line), level as never));
+for (const [line, level] of levels)
+  test(`levelOf detects the log level of: ${line}`, (t) => t.is(levelOf(line), level as never));
 
-test('a line of JSON has fields, also behind a time; a plain one has none', (t) => {
+test('fieldsOf extracts the fields of a JSON log line, even after a timestamp, and none from a plain line', (t) => {
   t.deepEqual(fieldsOf('09:00 {"a":"b","c":{"d":1}}'), {
     before: '09:00',
     fields: [
@@ -31,7 +35,7 @@ test('a line of JSON has fields, also behind a time; a plain one has none', (t) 
   t.is(fieldsOf('if (x) { return }'), undefined);
 });
 
-test('entries: texts stay texts, other bytes go where the cluster keeps them', (t) => {
+test("the entry editor stores text in a ConfigMap's data and other bytes in its binaryData", (t) => {
   const map = { kind: 'ConfigMap', metadata: { name: 'a' }, data: { text: 'é\r\n' } };
   const bytes = new Uint8Array([0, 255, 10]);
   const both = withEntry(map, 'logo', bytes);
@@ -57,7 +61,7 @@ test('entries: texts stay texts, other bytes go where the cluster keeps them', (
   t.is(nameTrouble('app.conf', []), undefined);
 });
 
-test('a container in words', (t) => {
+test("the dashboard describes a container's command, mounts and probes as readable text", (t) => {
   const container = {
     name: 'web',
     command: ['sh', '-c', "echo 'hi'"],
@@ -81,7 +85,7 @@ test('a container in words', (t) => {
 });
 
 for (const form of FORMS)
-  test(`a form writes objects as it begins: ${form.title}`, (t) => {
+  test(`a form's default values are valid and produce objects in the chosen namespace: ${form.title}`, (t) => {
     const values = beginning(form);
     t.deepEqual([...troublesOf(form, values)], []);
     t.true(troublesOf(form, { ...values, name: 'Not A Name' }).has('name'));
@@ -90,7 +94,7 @@ for (const form of FORMS)
     for (const object of objects) t.like(object, { metadata: { namespace: 'shop' } });
   });
 
-test('a record of Helm is read as it was written; the user has the last word on values', async (t) => {
+test("a Helm release record decodes to what was written, and the user's values override the chart's defaults", async (t) => {
   const release = {
     name: 'shop',
     namespace: 'default',

@@ -1,6 +1,7 @@
 /**
- * Helm judges the dashboard's renderer. Every function is called with generated arguments, and every construct is tried: whatever the
- * renderer does not refuse must give exactly what `helm template` gives. KONTIKI_SEED selects other arguments.
+ * Compares the dashboard's chart renderer with Helm. Every function is called with generated arguments, and every
+ * construct is tried. Any template that the renderer accepts must give exactly the output of `helm template`.
+ * KONTIKI_SEED selects other arguments.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -58,7 +59,7 @@ const range = (): string =>
   pick(['', '=', '!=', '>', '<', '>=', '<=', '~', '^']) +
   pick([version(), version(), '1.x', '1.2.x', '*', '0.2', '1.2-0']);
 
-/** What each letter of a signature stands for. */
+/** The argument generator for each letter of a signature. */
 const ARGUMENTS: Record<string, () => string> = {
   s: string,
   k: key,
@@ -98,7 +99,7 @@ const ARGUMENTS: Record<string, () => string> = {
   L: () => JSON.stringify(`- ${pick(WORDS)}\n- {a: 1}`),
 };
 
-/** Signatures, and the functions that have them. */
+/** Template function names, keyed by signature. */
 const SIGNATURES: Record<string, string> = {
   s: 'trim upper lower title untitle nospace initials regexQuoteMeta b64enc sha256sum atoi html urlquery getHostByName len',
   w: 'snakecase kebabcase camelcase title',
@@ -152,7 +153,10 @@ const SIGNATURES: Record<string, string> = {
   Y: 'fromYaml',
   L: 'fromYamlArray',
 };
-/** These depend on order, time or other templates, and stand among the constructs. `fail` is always refused. */
+/**
+ * Functions that depend on order, time or other templates, and are therefore tested in `CONSTRUCTS`. `fail` is always
+ * rejected.
+ */
 const AMONG_CONSTRUCTS = ['keys', 'values', 'include', 'now', 'unixEpoch', 'fail'];
 
 const CONSTRUCTS = String.raw`
@@ -198,7 +202,7 @@ const FILES: ChartFiles = {
 const chartOf = async (files: ChartFiles): Promise<Chart> =>
   await readChart(new Uint8Array(await archiveOf('c', files)));
 
-/** Undefined: the renderer refuses. */
+/** Renders a chart with the dashboard's renderer. Returns undefined if the renderer rejects it. */
 async function ours(chart: Chart, values: Fields = {}): Promise<string | undefined> {
   try {
     const { manifest } = await renderChart({
@@ -225,7 +229,7 @@ async function helms(t: ExecutionContext, files: ChartFiles, values: Fields = {}
   return (await promisify(execFile)(HELM ?? '', args, options)).stdout;
 }
 
-/** In base64, so that the output needs to be neither YAML nor UTF-8. */
+/** Wraps a template so that its output is base64-encoded and need not be valid YAML or UTF-8. */
 const lineOf = (template: string, at: number): string =>
   `{{ define "t${at}" }}${template}{{ end }}t${at}: "{{ include "t${at}" . | b64enc }}"\n`;
 const resultsIn = (manifest: string): string[] =>
@@ -253,7 +257,7 @@ async function compare(t: ExecutionContext, templates: readonly string[]): Promi
   return accepted.map(({ template }) => template);
 }
 
-withHelm('every function gives what Helm gives, or refuses', async (t) => {
+withHelm('every template function returns the same result as in Helm, or the renderer rejects the call', async (t) => {
   t.timeout(300_000);
   prng = createPrng(SEED);
   const calls = Object.entries(SIGNATURES).flatMap(([signature, names]) =>
@@ -267,7 +271,7 @@ withHelm('every function gives what Helm gives, or refuses', async (t) => {
       );
     }),
   );
-  // JSON tells a string from a number, and nil from an empty list.
+  // The JSON output distinguishes a string from a number, and nil from an empty list.
   const shown = (call: string): string =>
     `{{ $v := ${call} }}{{ $v }}${call.startsWith('semver ') ? '' : ' {{ toJson $v }}'}`;
   const accepted = new Set((await compare(t, calls.map(shown))).map((template) => template.split(' ')[3]));
@@ -278,7 +282,7 @@ withHelm('every function gives what Helm gives, or refuses', async (t) => {
   );
 });
 
-withHelm('constructs, files and built-in objects give what Helm gives', async (t) => {
+withHelm('template constructs, chart files and built-in objects render the same as in Helm', async (t) => {
   const accepted = await compare(t, CONSTRUCTS);
   t.deepEqual(
     CONSTRUCTS.filter((one) => !accepted.includes(one)),
@@ -287,7 +291,7 @@ withHelm('constructs, files and built-in objects give what Helm gives', async (t
   );
 });
 
-withHelm('values, conditions, tags and aliases of subcharts give the manifest that Helm gives', async (t) => {
+withHelm('values, conditions, tags and aliases of subcharts render to the same manifest as in Helm', async (t) => {
   t.timeout(300_000);
   prng = createPrng(SEED);
   const tree = (depth: number): Fields =>

@@ -1,4 +1,4 @@
-/** What the page 'Network' says about Services, the ways into the cluster, and NetworkPolicies. */
+/** Tests of what the dashboard's Network page shows about Services, Ingresses, Gateway routes and NetworkPolicies. */
 import test from 'ava';
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -34,7 +34,7 @@ const slice = (of: string, isReady: boolean): EndpointSlice => ({
   ],
 });
 
-test('a Service names the Pods that answer, or the reason why none does', (t) => {
+test('the Network page lists the ready Pods of a Service, or the reason why it has none', (t) => {
   const services = [service('db', { app: 'db' }), service('lost', { app: 'gone' }), service('bare', {})];
   const [db, lost, bare] = servicesNow({ services, slices: [slice('db', true)], pods });
   t.like(db, { count: { ready: 1, all: 1 }, endpoints: [{ pod: 'db-0', isReady: true }], trouble: undefined });
@@ -52,7 +52,7 @@ const forDb = policy('db-for-web', {
   ingress: [{ from: [{ podSelector: { matchLabels: { app: 'web' } } }], ports: [{ port: 'http' }] }],
 });
 
-test('each rule of a policy is told in words, with the workloads that it means; Pods without a policy are open', (t) => {
+test('the Network page describes each NetworkPolicy rule with its workloads, and shows Pods without a policy as open', (t) => {
   const closed = policy('closed', { podSelector: { matchLabels: { app: 'web' } }, policyTypes: ['Egress'] });
   const facts = { policies: [forDb, closed], pods, namespaces: [], workloadOf: workloadFinder([]) };
   const told = talksOf(facts, namespace).map(({ from, to, ports, policy: by }) => [
@@ -68,7 +68,7 @@ test('each rule of a policy is told in words, with the workloads that it means; 
   ]);
 });
 
-test('may A reach B? The rule that decides is named, and a workload stands for its Pods', (t) => {
+test('the reachability check names the deciding NetworkPolicy rule, and accepts a workload name in place of a Pod', (t) => {
   const owner = { apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'web', uid: 'web', controller: true };
   const web = pod('web-1', 'web', '10.0.0.1', {
     metadata: { name: 'web-1', namespace, uid: 'web-1', labels: { app: 'web' }, ownerReferences: [owner] },
@@ -111,15 +111,15 @@ const addresses: [title: string, ingress: Ingress, url: string | undefined][] = 
     'http://shop.example:8080/',
   ],
   ['not taken by a controller', ingress('shop.example', '/', { status: {} }), undefined],
-  // The API refuses such a name; the page would not make a link of it either.
+  // The API rejects such a host name, and the page would not link to it either.
   ['no name of a host', ingress('x/@evil.example', '/'), undefined],
 ];
 for (const [title, one, url] of addresses)
-  test(`the address of an Ingress: ${title}`, (t) => {
+  test(`the URL that the Network page shows for an Ingress: ${title}`, (t) => {
     t.is(waysOf({ ingresses: [one], gateways: [], routes: [] })[0]?.url, url);
   });
 
-test('a route is reached through its Gateway, and says why it is not', (t) => {
+test("the Network page shows a route's URL through its Gateway, or the reason why the route is unreachable", (t) => {
   const gateway: Gateway = {
     metadata: { name: 'door', namespace: 'edge' },
     spec: { gatewayClassName: 'kontiki', listeners: [{ name: 'web', port: 8443, protocol: 'HTTPS' }] },
@@ -147,7 +147,7 @@ test('a route is reached through its Gateway, and says why it is not', (t) => {
   t.is(troubleOf({ ...route, status: { parents: [] } }), 'There is no Gateway door that you may see.');
 });
 
-test('people see only what they may list, and may ask only about namespaces that they see', async (t) => {
+test('the Network page shows only objects that the user may list, and checks reachability only in namespaces the user can see', async (t) => {
   const f = await apiFixture();
   const none = { pods: [], nodes: [], deployments: [], statefulSets: [], daemonSets: [], jobs: [], replicaSets: [] };
   const objects = {

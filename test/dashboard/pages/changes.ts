@@ -1,4 +1,4 @@
-/** Changes that people make at the dashboard, each clicked where they would find it. */
+/** Test steps that change objects by clicking through the dashboard as a user would. */
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import type { Page } from 'playwright-core';
@@ -15,7 +15,7 @@ spec:
 `;
 const SOON_MS = 10_000;
 
-/** A custom resource, from a text. */
+/** Creates a custom resource from YAML text. */
 export async function makeBoat(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/overview');
   await page.keyboard.press('n');
@@ -43,7 +43,7 @@ export async function scaleAndUndo(t: ExecutionContext, lab: Lab, page: Page): P
   await page.getByRole('link', { name: 'Deployments' }).click();
   await page.getByRole('link', { name: 'web' }).click();
   await page.getByRole('button', { name: 'Scale' }).click();
-  // Outside of the field, '3' opens the third tab.
+  // Wait until the field has focus. Otherwise typing '3' would open the third tab.
   await page.locator('input:focus').waitFor();
   await page.keyboard.type('3');
   await page.keyboard.press('Enter');
@@ -52,7 +52,7 @@ export async function scaleAndUndo(t: ExecutionContext, lab: Lab, page: Page): P
   await page.getByRole('button', { name: 'Undo' }).click();
   await page.getByText('Scaled from 3 to 1').waitFor();
   t.is(await replicasOf(lab), '1');
-  // The lines that differ are shown before each write.
+  // The dashboard shows a diff before each write.
   await page.getByRole('button', { name: 'Restart', exact: true }).click();
   await page.getByLabel('What would change').getByText('restartedAt').waitFor();
   await page.getByRole('dialog').getByRole('button', { name: 'Restart' }).click();
@@ -91,8 +91,8 @@ export async function drainNode(t: ExecutionContext, lab: Lab, page: Page): Prom
 const FAILOVER = fileURLToPath(new URL('../../compat/clients/client-node-failover.ts', import.meta.url));
 
 /**
- * The page goes on by itself: its address is shared by the nodes, and another one leads. So does the official client for JavaScript,
- * which kills the leader while it watches.
+ * Checks that the page recovers by itself when the leader dies: the nodes share its address, and another node becomes
+ * leader. The official JavaScript client, which kills the leader during a watch, must recover too.
  */
 export async function loseLeader(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/members');

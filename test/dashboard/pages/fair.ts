@@ -1,4 +1,4 @@
-/** What would shut somebody out of a page: axe-core looks in daylight at a desk, and in the dark on a phone. */
+/** Accessibility checks with axe-core, in light mode at desktop size and in dark mode at phone size. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { ExecutionContext } from 'ava';
@@ -6,7 +6,10 @@ import type { Page } from 'playwright-core';
 import { isLong } from '../../lab/sim/seeds.ts';
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-/** The same elements are on a phone, in other colours and places: all rules there again would take as long as all other steps together. */
+/**
+ * The phone view has the same elements with other colours and positions. Running all rules on it again would take as
+ * long as all other steps together.
+ */
 const PHONE = {
   size: { width: 390, height: 844 },
   colorScheme: 'dark',
@@ -14,21 +17,24 @@ const PHONE = {
 } as const;
 const DESK = { size: { width: 1280, height: 800 }, colorScheme: 'light', rules: undefined } as const;
 
-/** What is used of the browser there. */
+/** The browser globals that the checks use inside the page. */
 interface Window {
   axe: {
-    /** Each with the impact of all that it finds. */
+    /** The axe rules, each with the impact level of its violations. */
     _audit: { rules: { id: string; impact: string; enabled: boolean }[] };
     run: (context: object, options: object) => Promise<{ violations: { id: string; nodes: { html: string }[] }[] }>;
   };
   document: { documentElement: { scrollWidth: number; clientWidth: number } };
 }
 
-/** What is said when a network of the machine changes: browsers then cut all connections, and go to a page that says so. */
+/**
+ * Matches the errors caused by a change of the machine's network interfaces. Browsers then drop all connections and
+ * show an error page.
+ */
 const IS_CUT = /ERR_NETWORK_CHANGED|interrupted by another navigation to "chrome-error/;
 const VISITS_MAX = 5;
 
-/** Opens a page, also when a network of the machine changes at that moment. */
+/** Opens a page, and retries if a network interface of the machine changes at that moment. */
 export async function visit(page: Page, address: string, options?: Parameters<Page['goto']>[1]): Promise<void> {
   for (let tries = 1; ; tries += 1) {
     try {
@@ -41,19 +47,23 @@ export async function visit(page: Page, address: string, options?: Parameters<Pa
 }
 
 /**
- * All views have their colours from one sheet, and to judge them takes longer than all other rules: a whole run judges those of each third
- * view in the dark and those of the others by day, a long one both in all.
+ * All views take their colours from one style sheet, and the contrast check takes longer than all other rules. So a
+ * normal test run checks every third view in dark mode and the others in light mode. A long run checks all views in
+ * both modes.
  */
 const DARK_EACH = 3;
 const COLOURS = 'color-contrast';
 let looks = 0;
 
-/** It is the same beside all views, and half of what there is to judge: a whole run does so once by day and once in the dark. */
+/**
+ * The main menu is the same in all views and is half of what axe has to check, so a normal test run checks it once in
+ * light mode and once in dark mode.
+ */
 const MENU = 'nav[aria-label="Main"]';
 const judgedMenus = new Set<string>();
 
 export async function requireFair(t: ExecutionContext, page: Page, view: string): Promise<void> {
-  // People go from view to view within one document.
+  // Navigation between views stays within one document, so axe may already be loaded.
   if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE);
   looks += 1;
   const isSeenInTheDark = isLong || looks % DARK_EACH === 0;
@@ -76,7 +86,7 @@ export async function requireFair(t: ExecutionContext, page: Page, view: string)
           ({ id, impact, enabled }) => enabled && id !== omitted && (impact === 'serious' || impact === 'critical'),
         );
         const runOnly = { type: 'rule', values: values ?? grave.map(({ id }) => id) };
-        // Style sheets are loaded anew only for rules about sound and the way a phone is held.
+        // Only the rules about audio and screen orientation need the style sheets to be preloaded.
         const options = { resultTypes: ['violations'], preload: false, runOnly };
         const { violations } = await axe.run({ exclude: without }, options);
         return violations.map(({ id, nodes }) => `${id}: ${nodes.map(({ html }) => html.slice(0, 200)).join(' | ')}`);

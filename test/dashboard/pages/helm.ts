@@ -1,4 +1,4 @@
-/** Helm and the page upgrade and roll back one release in turns. */
+/** Test steps in which Helm and the dashboard take turns to upgrade and roll back one release. */
 import { mkdtemp, rm, writeFile, chmod } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -82,7 +82,7 @@ export async function takeTurnsWithHelm(t: ExecutionContext, lab: Lab, page: Pag
     await helm('rollback', name, '2');
     await has('two');
   }
-  // Undo belongs to the release that was changed.
+  // The Undo button applies only to the release that was changed.
   await goTo(page, '#/helm/default/ssa');
   await page.getByRole('heading', { name: 'ssa' }).waitFor();
   t.is(await page.getByText('Undone').count(), 0);

@@ -1,4 +1,4 @@
-/** What the pages of the dashboard are shown: things that work, that fail, and texts that try to be more than text. */
+/** Test objects for the dashboard's pages: healthy ones, failing ones, and text that attempts markup injection. */
 
 export const OBJECTS = `
 apiVersion: apps/v1
@@ -101,7 +101,7 @@ metadata: { name: waits }
 spec: { accessModes: [ReadWriteOnce], storageClassName: nowhere, resources: { requests: { storage: 1Gi } } }
 `;
 
-/** A megabyte, in one entry. */
+/** A ConfigMap with one megabyte in a single entry. */
 export const BIG = {
   apiVersion: 'v1',
   kind: 'ConfigMap',
@@ -109,7 +109,7 @@ export const BIG = {
   data: { text: 'a line of a long text\n'.repeat(45_000) },
 };
 
-/** As `kontiki lab trace --json` writes it. */
+/** A trace in the format of `kontiki lab trace --json`. */
 export const TRACE = {
   format: 'kontiki-trace-1',
   title: 'a leader dies',

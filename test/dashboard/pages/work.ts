@@ -1,4 +1,4 @@
-/** What people keep other programs for, each done where they would look for it. */
+/** Test steps for dashboard tasks that usually need separate tools, each done as a user would do it. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -12,11 +12,11 @@ import { requireFair } from './fair.ts';
 export const valueOf = async (lab: Lab, ...what: string[]): Promise<string> =>
   (await lab.kubectl('get', ...what)).stdout;
 
-/** Changes the page's last question about a write into a write. */
+/** Confirms a write in the dashboard's confirmation dialog. */
 export const agree = async (page: Page, act: string): Promise<void> =>
   await page.getByRole('dialog').getByRole('button', { name: act, exact: true }).click();
 
-/** Values of Secrets are texts, and files go up. */
+/** Checks that Secret values are edited as plain text and that files can be uploaded. */
 export async function editEntries(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/object/core/secrets/default/key');
   await page.getByRole('button', { name: 'Edit password' }).click();
@@ -38,7 +38,7 @@ export async function editEntries(t: ExecutionContext, lab: Lab, page: Page): Pr
   });
 }
 
-/** All Pods of a workload in one log, which stays at its end until somebody scrolls up. */
+/** Checks the combined log of a workload's Pods, which follows the newest line until the user scrolls up. */
 export async function readTogether(t: ExecutionContext, page: Page): Promise<void> {
   await goTo(page, '#/object/apps/deployments/default/talker/logs');
   await page.getByText('all 2 Pods').waitFor({ state: 'attached' });
@@ -55,7 +55,7 @@ export async function readTogether(t: ExecutionContext, page: Page): Promise<voi
   await log.getByText('"late"').last().click();
   await page.getByRole('dialog').getByText('user').waitFor();
   await page.keyboard.press('Escape');
-  // Lines of the other levels are judged in the log of a Pod.
+  // The accessibility of lines at the other log levels is checked in the log of a single Pod.
   await requireFair(t, page, 'the logs of a workload');
   await page.getByLabel('Levels').selectOption('all levels');
   await log.hover();
@@ -64,7 +64,7 @@ export async function readTogether(t: ExecutionContext, page: Page): Promise<voi
   t.true((await above()) > 200, 'who reads is left alone');
 }
 
-/** Several objects at once, by the keyboard alone, and back. */
+/** Changes several objects at once using only the keyboard, then undoes the change. */
 export async function changeMany(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/list/core/configmaps?ns=default&q=many');
   await page.getByRole('link', { name: 'many-1' }).focus();
@@ -118,7 +118,7 @@ export async function fillForm(t: ExecutionContext, lab: Lab, page: Page): Promi
 const manifestOf = (colour: string): string =>
   JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'sail' }, data: { colour } });
 
-/** A record as Helm writes it. */
+/** Builds a release record in Helm's format. */
 function recordOf(version: number, status: string, colour: string): object {
   const info = { status, last_deployed: '2026-01-01T00:00:00Z', description: 'Upgrade complete' };
   const templates = [{ name: 'templates/sail.yaml', data: btoa(manifestOf('{{ .Values.colour }}')) }];
@@ -148,7 +148,7 @@ function recordOf(version: number, status: string, colour: string): object {
   };
 }
 
-/** A release with two revisions, and what it has made. */
+/** A Helm release with two revisions, and the objects that it created. */
 export const RELEASE = {
   apiVersion: 'v1',
   kind: 'List',
@@ -173,7 +173,7 @@ export async function rollBackRelease(t: ExecutionContext, lab: Lab, page: Page)
   t.is(records, 'superseded superseded deployed');
 }
 
-/** A new version of its chart, from an archive and with other values. */
+/** Upgrades the release to a new chart version from an archive, with different values. */
 export async function upgradeRelease(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   const sail = 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: sail }\ndata: { colour: {{ .Values.colour }} }\n';
   const files = { 'Chart.yaml': 'apiVersion: v2\nname: boat\nversion: 2.0.0\n', 'templates/sail.yaml': sail };
@@ -236,9 +236,9 @@ const SERVER = `require('http').createServer((request, response) => {
   response.end(request.url === '/' ? '<h1>Shop</h1><script src="/app.js"></script>' : 'document.title = "Open: " + document.cookie');
 }).listen(process.argv[1])`;
 
-/** One click, and a page of its own: its links begin at its root, and it sees nothing of the dashboard. */
+/** Opens a Pod's port with one click. The new page has its own root for links and cannot access the dashboard. */
 export async function openPort(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
-  // Beside those of the nodes, which are all on this machine.
+  // A port next to those of the nodes, which all run on this machine.
   const port = lab.port + 15;
   const command = [process.execPath, '-e', SERVER, String(port)];
   const container = {
@@ -276,7 +276,7 @@ export async function openPort(t: ExecutionContext, lab: Lab, page: Page): Promi
   await (await throughService).close();
 }
 
-/** A shell on a node leaves nothing behind, also when its page is closed without a word. */
+/** Checks that a node shell leaves nothing behind, even when its page is closed abruptly. */
 export async function openNodeShell(lab: Lab, page: Page): Promise<void> {
   const begin = async (on: Page): Promise<void> => {
     await goTo(on, '#/object/core/nodes/-/n1/shell');

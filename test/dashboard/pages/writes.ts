@@ -1,4 +1,4 @@
-/** Writes from the page mean what they mean to kubectl, also when a name is taken or an answer is lost. */
+/** Test steps checking that dashboard writes behave like kubectl's, even when a name is taken or a response is lost. */
 import type { ExecutionContext } from 'ava';
 import type { Page } from 'playwright-core';
 import { goTo } from '#test/support/dashboard.ts';
@@ -24,7 +24,10 @@ template:
     volumes: [{ name: v, secret: { secretName: s, defaultMode: 0400 } }]
 `;
 
-/** The same YAML gives the same object through the page and through kubectl, and the editor shows it so that it reads back. */
+/**
+ * Checks that the same YAML creates the same object through the dashboard and through kubectl, and that the editor's
+ * YAML parses back to that object.
+ */
 export async function pasteOctal(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/new');
   await page
@@ -60,7 +63,9 @@ export async function createTwice(t: ExecutionContext, lab: Lab, page: Page): Pr
   await page.keyboard.press('Escape');
 }
 
-/** The Service is created but its answer is lost; the request for the Ingress does not arrive until somebody tries again. */
+/**
+ * The Service is created but the response is lost. The request for the Ingress does not arrive until the user retries.
+ */
 export async function cutOff(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/new?form=site');
   let isCut = true;
@@ -93,7 +98,7 @@ export async function seeIngress(t: ExecutionContext, page: Page): Promise<void>
   t.regex(await page.getByRole('table', { name: 'Rules' }).innerText(), /site\.example\.org\s+\/\s+cut:80/);
 }
 
-/** The CronJob is that of the form. */
+/** Runs the CronJob that `fillForm` created. */
 export async function runNow(t: ExecutionContext, lab: Lab, page: Page): Promise<void> {
   await goTo(page, '#/object/batch/cronjobs/default/sweep');
   await page.locator('.why.calm').getByText('its next scheduled run').waitFor();
@@ -107,7 +112,7 @@ export async function runNow(t: ExecutionContext, lab: Lab, page: Page): Promise
     .waitFor();
 }
 
-/** The Pod of this shell exits at once. */
+/** Opens a shell whose Pod exits immediately. */
 export async function failShell(page: Page): Promise<void> {
   const jobs = /\/kube-system\/jobs$/;
   await page.route(jobs, (route) =>

@@ -1,4 +1,4 @@
-/** What the page 'Storage' says about claims, volumes and classes. */
+/** Tests of what the dashboard's Storage page shows about claims, volumes and StorageClasses. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -18,7 +18,7 @@ const user = (name: string, phase: string, namespace = 'shop'): Pod => ({
   status: { phase },
 });
 
-test('a claim names the Pods that use it: those that run, in its own namespace', (t) => {
+test("the Storage page lists only running Pods in the claim's own namespace as users of a PersistentVolumeClaim", (t) => {
   const bound = { phase: 'Bound', capacity: { storage: '3Gi' } };
   const pods = [user('db-0', 'Running'), user('import', 'Succeeded'), user('other', 'Running', 'test')];
   const [goods, waits] = claimsNow([claim('goods', { status: bound }), claim('waits')], pods);
@@ -26,7 +26,7 @@ test('a claim names the Pods that use it: those that run, in its own namespace',
   t.like(waits, { state: 'Pending', hasBytes: undefined, volume: undefined, podCount: 0, storageClass: 'fast' });
 });
 
-test('a volume tells its claim, its driver, and the nodes that can use it', (t) => {
+test("the Storage page shows a PersistentVolume's claim, its driver and the nodes that can use it", (t) => {
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['n2'] }];
   const volume: PersistentVolume = {
     metadata: { name: 'pv-1' },
@@ -43,7 +43,7 @@ test('a volume tells its claim, its driver, and the nodes that can use it', (t) 
   t.like(volumeNow(volume), { bytes: GIB, claim: claimRef, source: 'hostPath', nodes: ['n2'], afterwards: 'Retain' });
 });
 
-test('who may not list volumes sees the claims of their namespace, and learns what is missing', async (t) => {
+test("a user who may not list PersistentVolumes sees their namespace's claims, and which resources are hidden", async (t) => {
   const f = await apiFixture();
   const create = (resource: string, object: object, namespace?: string) => {
     const group = resource === 'persistentvolumeclaims' ? '' : 'rbac.authorization.k8s.io';
