@@ -1,21 +1,27 @@
-/** docs/reference/commands.md is what `--help` and the examples beside it say, and every way to call a command has an example. */
+/**
+ * Checks that docs/reference/commands.md matches `--help` and the examples, and that every form of a command has an
+ * example.
+ */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { commandForms } from '#src/cli/cli.ts';
 import { EXAMPLES } from '#src/cli/examples.ts';
 import { commandsPage } from '#test/support/commands-page.ts';
 
-/** `promote|demote NAME` → promote, demote; `[NAME]` and flags have no word of their own. */
+/**
+ * Returns the subcommands of a usage form: `promote|demote NAME` → promote, demote. `[NAME]` and flags are not
+ * subcommands.
+ */
 function wordsOf(names: string): string[] {
   const first = names.split(' ')[0] ?? '';
   return /^[a-z|]+$/.test(first) ? first.split('|') : [''];
 }
 
-test('the page is the generated one (node test/scripts/commands.ts writes it anew)', async (t) => {
+test('docs/reference/commands.md is up to date (regenerate it with node test/scripts/commands.ts)', async (t) => {
   t.is(readFileSync(new URL('../../docs/reference/commands.md', import.meta.url), 'utf8'), await commandsPage());
 });
 
-test('every way to call a command has an example with its output, and every example a command', async (t) => {
+test('every form of a command has an example with output, and every example belongs to a command', async (t) => {
   const forms = await commandForms();
   t.deepEqual(Object.keys(EXAMPLES).toSorted(), [...forms.keys()].toSorted());
   for (const [name, ways] of forms) {

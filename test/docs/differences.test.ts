@@ -1,8 +1,8 @@
-/** The pages list the differences from Kubernetes that the comparison accepts. */
+/** Checks that the documentation lists the differences from Kubernetes that the comparison accepts. */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { pagesWithDifferences } from '#test/support/differences-list.ts';
 
-test('the list and its count are the generated ones (node test/scripts/differences.ts writes them anew)', (t) => {
+test('the documented list and count of differences are up to date (regenerate them with node test/scripts/differences.ts)', (t) => {
   for (const [path, text] of pagesWithDifferences()) t.is(readFileSync(path, 'utf8'), text);
 });

@@ -1,6 +1,6 @@
 /**
- * The pages for developers are the map of the sources: they have every folder, and their paths and names are right. The sources
- * themselves can be read from the bottom up.
+ * Checks that the developer documentation covers every source folder with correct paths and names, and that the sources
+ * have no import cycles.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -15,10 +15,10 @@ const page = ['docs/ARCHITECTURE.md', 'docs/CONTRIBUTING.md', 'docs/developers/i
 const FOLDER_ROW = /^\| `([\w/-]+)` +\| [^|]+ \| (?:`([\w./-]+)`)?/gm;
 /** A path in a code span: `src/consensus/raft/rules.ts`, `src/node/health/why/`, `.build/package.mjs`. */
 const PATH = /`((?:src|actors|test|cluster-config|\.build|\.ci|\.oxlint)\/[\w./-]*)`/g;
-/** A file and, in brackets, the name to look for in it. */
+/** Matches a file followed by a name in brackets that the file must contain. */
 const NAMED = /`([\w./-]+\.\w+)` \(`(\w+)`\)/g;
 
-test('every source folder has a row with its entry file', (t) => {
+test('the developer documentation has a table row with the entry file of every source folder', (t) => {
   const rows = [...page.matchAll(FOLDER_ROW)].map(([, folder = '', entry]) => ({ folder, entry }));
   const folders = readdirSync(join(root, 'src'), { withFileTypes: true }).filter((entry) => entry.isDirectory());
   const wanted = ['actors', 'cluster-config', ...folders.map(({ name }) => `src/${name}`)];
@@ -26,13 +26,13 @@ test('every source folder has a row with its entry file', (t) => {
   for (const { folder, entry = '' } of rows) t.true(existsSync(join(root, folder, entry)), `${folder} has no ${entry}`);
 });
 
-test('every path is there, from the root of the repository', (t) => {
+test('every path in the developer documentation exists, relative to the repository root', (t) => {
   const paths = [...page.matchAll(PATH)].map(([, path = '']) => path);
   t.true(paths.length > 60, 'the pattern finds the paths');
   for (const path of paths) t.true(existsSync(join(root, path)), `${path} is not there`);
 });
 
-test('every name in brackets after a file is in that file', (t) => {
+test('every name that the developer documentation gives in brackets after a file occurs in that file', (t) => {
   const named = [...page.matchAll(NAMED)];
   t.true(named.length > 3, 'the pattern finds the names');
   for (const [, path = '', name = ''] of named)
@@ -41,7 +41,7 @@ test('every name in brackets after a file is in that file', (t) => {
 
 const IMPORT = /^(?:import|export) [^;]*? from '([#.][^']+)';|\bimport\('([#.][^']+)'\)/gm;
 
-/** Who imports whom in the sources, types included. */
+/** Returns the import graph of the sources, including type imports. */
 function importsOf(): Map<string, string[]> {
   const files = ['src', 'actors'].flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map((file) => join(folder, file)),
@@ -61,12 +61,12 @@ function importsOf(): Map<string, string[]> {
   return imports;
 }
 
-/** Groups of files that all lead to each other (Tarjan 1972). */
+/** Finds import cycles as strongly connected components (Tarjan 1972). */
 function circlesIn(imports: ReadonlyMap<string, readonly string[]>): string[][] {
   const circles: string[][] = [];
   const numbers = new Map<string, number>();
   const open: string[] = [];
-  /** The lowest number that the file leads to, among those in no group yet. */
+  /** Returns the lowest visit number reachable from the file, among files that are not yet in a component. */
   const visit = (file: string): number => {
     const own = numbers.size;
     numbers.set(file, own);
@@ -83,14 +83,15 @@ function circlesIn(imports: ReadonlyMap<string, readonly string[]>): string[][] 
   return circles.filter(({ length }) => length > 1);
 }
 
-test('imports go one way, those of types included', (t) => {
+test('the sources have no import cycles, including type imports', (t) => {
   const imports = importsOf();
   t.true(imports.size > 1000 && imports.get('src/node/node.ts')!.length > 20, 'the pattern finds the imports');
-  // A type that a lower file needs lies with that file, or below it. A part names what it uses of the parts above it.
+  // To avoid a cycle, declare a type in the lower-level file that needs it, or below. A component declares its own
+  // interface for what it uses of higher-level components.
   t.deepEqual(circlesIn(imports), []);
 });
 
-test('circles are found', (t) => {
+test('circlesIn detects an import cycle in a sample graph', (t) => {
   const imports = new Map([
     ['a', ['b', 'd']],
     ['b', ['c']],

@@ -1,4 +1,4 @@
-/** What the pages say of the repository: links, files, commands, flags, settings and planted mistakes are there under these names. */
+/** Checks that the links, files, commands, flags, settings and planted bugs named in the documentation exist. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -22,22 +22,22 @@ const sources = ['src', 'actors', 'test', 'cluster-config', '.oxlint', 'docs'].f
 );
 
 const FENCE = /^```.*?^```$/gms;
-/** At the start of a line of an example, or in a code span. */
+/** Matches a `kontiki` command at the start of an example line or in a code span. */
 const KONTIKI = /(?:^(?:\$ )?|`)(?:npm run -s kontiki --|kontiki) ([a-z][a-z-]+)([^`\n]*)/gm;
 const HEADING = /^#+ (.+)$/gm;
 
-/** As GitHub makes them. */
+/** Returns the anchor that GitHub generates for a heading. */
 const anchorOf = (heading: string): string =>
   heading
     .toLowerCase()
     .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
     .replaceAll(' ', '-');
 
-test('docs/reference/lifecycles.md shows the machines as they are (node test/scripts/charts.ts writes it anew)', async (t) => {
+test('docs/reference/lifecycles.md matches the state machines (regenerate it with node test/scripts/charts.ts)', async (t) => {
   t.is(read('docs/reference/lifecycles.md'), await lifecyclesPage());
 });
 
-test('every link leads to a page, and to a heading of it', (t) => {
+test('every link in the documentation points to an existing page and heading', (t) => {
   for (const page of pages) {
     for (const [, target = ''] of read(page)
       .replaceAll(FENCE, '')
@@ -55,7 +55,7 @@ test('every link leads to a page, and to a heading of it', (t) => {
   t.pass();
 });
 
-test('every file and folder that a page names is there', (t) => {
+test('every file and folder named in the documentation exists', (t) => {
   for (const page of pages) {
     for (const [, name = ''] of read(page)
       .replaceAll(FENCE, '')
@@ -67,7 +67,7 @@ test('every file and folder that a page names is there', (t) => {
   }
 });
 
-test('every page and source file that a comment names is there', (t) => {
+test('every documentation page and source file named in a comment exists', (t) => {
   const files = new Set(sources.flatMap((path) => path.split('/').map((_, at, parts) => parts.slice(at).join('/'))));
   for (const source of sources.filter((name) => /\.(ts|js)$/.test(name))) {
     for (const [comment] of read(source).matchAll(/\/\*\*[^]*?\*\/|\/\/ .*/g)) {
@@ -87,7 +87,7 @@ test('the README lists every page', (t) => {
   t.deepEqual(listed.toSorted(), docs.toSorted());
 });
 
-test('every command and flag in an example is known', async (t) => {
+test('every command and flag in a documentation example exists', async (t) => {
   const commands = new Map((await describeCommands()).map(({ name, summary, forms }) => [name, { summary, forms }]));
   const used = new Map<string, Map<string, string>>();
   for (const page of pages) {
@@ -107,13 +107,13 @@ test('every command and flag in an example is known', async (t) => {
   }
 });
 
-test('the settings page has every time, with its default', (t) => {
+test('node-settings.md lists every times setting with its default', (t) => {
   const page = read('docs/reference/node-settings.md');
   for (const [name, ms] of Object.entries(KUBERNETES_TIMES))
     t.regex(page, new RegExp(`^\\| \`times\\.${name}\` +\\| ${ms.toLocaleString('en-US')} +\\|`, 'm'));
 });
 
-test('the executable file runs a node as the local cluster does', (t) => {
+test('the packaged executable starts Node.js with the same flags and memory settings as the local cluster', (t) => {
   const flags = NODE_FLAGS.join(' ');
   const settings = Object.entries(MEMORY_SETTINGS).map(([name, value]) => `${name}=${value}`);
   const start = read('.build/start.sh');
@@ -122,13 +122,13 @@ test('the executable file runs a node as the local cluster does', (t) => {
   t.true(start.includes(`export ${settings.join(' ')}\n`));
 });
 
-test('the unit on the page is that of the Debian package, but for its comments', (t) => {
+test("the systemd unit in docs/operations.md equals the Debian package's unit, except for comments", (t) => {
   const unit = /^```ini\n(.*?)^```$/ms.exec(read('docs/operations.md'))?.[1] ?? '';
   const without = (text: string): string => text.replace(/^(Description=|#).*\n/gm, '');
   t.is(without(unit), without(PACKAGE_UNIT));
 });
 
-test('every mistake that can be planted is explained', (t) => {
+test('raft-traps.md explains every bug that can be planted', (t) => {
   const page = read('docs/developers/raft-traps.md');
   for (const mutation of REPLICA_MUTATIONS) t.true(page.includes(`\`${mutation}\``), `${mutation} is missing`);
 });

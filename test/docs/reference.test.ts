@@ -1,4 +1,4 @@
-/** The look-up pages of docs/reference/ that are written by hand name what the code has, and nothing that it lacks. */
+/** Checks that the hand-written pages in docs/reference/ list what the code has, and nothing else. */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { messageOf } from '#src/base/fault.ts';
@@ -32,7 +32,10 @@ const firstColumn = (page: string, heading: string): string[] =>
 
 const BASE = { name: 'a', api: { port: 6443 }, peer: { port: 7443 } };
 
-/** The settings below `path`, as the error for an unknown one lists them; none for a value that has no fixed fields. */
+/**
+ * Returns the setting names below `path`, taken from the error for an unknown setting. Returns none for a value without
+ * fixed fields.
+ */
 function settingsAt(path: readonly string[]): string[] {
   const unknown = path.reduceRight<object>((inner, name) => ({ [name]: inner }), { unknownSetting: 1 });
   try {
@@ -59,21 +62,21 @@ test('node-settings.md has every setting of a node, and no other', (t) => {
   for (const path of listed.map((name) => name.split('.')))
     t.true(settingsAt(path.slice(0, -1)).includes(path.at(-1)!), `${path.join('.')} is not a setting`);
 
-  // These two hold what a node has read from `caFile` and `clientSecretFile`.
+  // These two fields hold the contents that a node has read from `caFile` and `clientSecretFile`.
   const oidc = settingsAt(['authentication', 'oidc']).filter(
     (name) => !['authorityPem', 'clientSecret'].includes(name),
   );
   t.deepEqual(sorted(firstColumn('node-settings', 'OpenID').slice(1)), sorted(oidc));
 });
 
-test('checks.md has every check of doctor, test of check and file of report', (t) => {
+test('checks.md lists every check of kontiki doctor, every test of kontiki check and every file of kontiki report', (t) => {
   const examinations = readdirSync(new URL('src/host/examination/', root)).map((name) => `host/examination/${name}`);
   const others = ['node/examination.ts', 'cluster/findings.ts', 'cli/commands/doctor.ts', 'cli/machine/preflight.ts'];
   const code = [...examinations, ...others].map((path) => read(`src/${path}`)).join('\n');
   const checks = all(code, /\b(?:check: |check = |part\()['`]([^'`]+)/g).map((name) =>
     name.replace(/\$\{.*/, name.startsWith('port ') ? 'NUMBER' : 'NAME'),
   );
-  // This one is the self-test between machines, and has the name of its problem.
+  // `pod-routes` is the self-test between machines, and is named after the problem that it reports.
   t.deepEqual(sorted(firstColumn('checks', 'doctor')), sorted([...checks, 'pod-routes']));
   t.deepEqual(sorted(firstColumn('checks', 'check')), sorted(['pods', ...Object.keys(NODE_TESTS), 'claim/CLASS']));
   const files = all(read('src/cli/report/contents.ts'), /(?:add|files\.set)\(\s*['`](?:\$\{folder\}\/)?([\w.-]+)/g);
@@ -81,7 +84,7 @@ test('checks.md has every check of doctor, test of check and file of report', (t
   t.deepEqual(sorted(listed), sorted([...files, PROBLEMS_FILE]));
 });
 
-test('ingress.md has every annotation that the proxy reads, and the proxy knows each', (t) => {
+test('ingress.md lists every annotation that the Ingress proxy reads, and no other', (t) => {
   const listed = spans(section('ingress', 'Annotations')).map((span) => span.split(':')[0]!);
   // `-methods` after `cors-allow-origin` is `cors-allow-methods`.
   const isListed = (name: string): boolean =>
@@ -102,7 +105,7 @@ test('ingress.md has every annotation that the proxy reads, and the proxy knows 
   );
 });
 
-test('metrics.md has the built-in alerts, and says how long each waits', (t) => {
+test('metrics.md lists the built-in alerts with the correct waiting time of each', (t) => {
   const alerts = OWN_RULES.flatMap(({ rules }) => rules ?? []).filter(({ alert }) => alert !== undefined);
   t.deepEqual(sorted(firstColumn('metrics', 'Built-in alerts')), sorted(alerts.map(({ alert }) => alert!)));
   const rows = section('metrics', 'Built-in alerts').split('\n');
@@ -112,7 +115,7 @@ test('metrics.md has the built-in alerts, and says how long each waits', (t) => 
   }
 });
 
-test('simulation.md has the worlds of the search, and the faults that it names exist', (t) => {
+test('simulation.md lists the simulated worlds of the search, and every fault that it names exists', (t) => {
   t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(WORLDS)));
   const faults = firstColumn('simulation', 'Faults').filter((name) => name !== 'nodes');
   t.true(faults.length >= 5);
@@ -128,7 +131,7 @@ test('experiments.md has every rule, verdict and included experiment', (t) => {
     t.true(files.includes(name), `${name} is not in cluster-config/experiments`);
 });
 
-test('clients.md has the versions that the tests install', (t) => {
+test('clients.md lists the client versions that the tests install', (t) => {
   const pins = ['prepare', 'java/fabric8.xml', 'java/official.xml', 'rust/Cargo.toml'].map((name) =>
     read(`test/compat/clients/${name}`),
   );
