@@ -1,4 +1,4 @@
-/** Logs of containers, where collectors look for them. */
+/** Tests that container logs appear at the paths where log collectors expect them. */
 import test from 'ava';
 import {
   appendFileSync,
@@ -44,7 +44,7 @@ function lab(t: { teardown: (act: () => void) => void }) {
   return { at, log, open };
 }
 
-test('a log has the names that Kubernetes gives it, and none when its container is gone', (t) => {
+test('a container log appears under the standard Kubernetes paths, which are removed with the container', (t) => {
   const { at, log, open } = lab(t);
   const logs = open();
   logs.show([log, { ...log, id: 'def', attempt: 1, path: at('engine/abc.log') }]);
@@ -54,14 +54,14 @@ test('a log has the names that Kubernetes gives it, and none when its container 
   const { path: _, ...unknown } = log;
   logs.show([unknown]);
   t.deepEqual(readdirSync(at('data/logs', POD, 'app')), ['0.log'], 'one that is not known at the moment stays');
-  // A later life of the node finds what this one has left.
+  // After a restart, the node finds and removes the files that the previous process left.
   open().show([]);
   t.deepEqual(readdirSync(at('data/logs/pods')), []);
   t.deepEqual(readdirSync(at('data/logs/containers')), []);
   t.true(existsSync(at('engine/abc.log')));
 });
 
-test('after a rotation the name leads to the file that is written now', (t) => {
+test('after a log rotation, the Kubernetes log path points to the current file', (t) => {
   const { at, log, open } = lab(t);
   const logs = open();
   logs.show([log]);
@@ -70,7 +70,7 @@ test('after a rotation the name leads to the file that is written now', (t) => {
   logs.show([log]);
   appendFileSync(at('engine/abc.log'), 'three\n');
   t.is(readFileSync(at('data/logs', LINK), 'utf8'), 'two\nthree\n');
-  // A node that starts again leaves the file before to its readers; both go with the container.
+  // A restarted node keeps the rotated file for its readers. Both files are removed with the container.
   const again = open();
   again.show([log]);
   t.is(readFileSync(at('data/logs', POD, 'app/0.log.1'), 'utf8'), 'one\n');
@@ -78,7 +78,7 @@ test('after a rotation the name leads to the file that is written now', (t) => {
   t.false(existsSync(at('data/logs', POD)));
 });
 
-test('after several rotations at once, the file before is the last that the engine has', (t) => {
+test("after several log rotations at once, the rotated file is the engine's most recent one", (t) => {
   const { at, log, open } = lab(t);
   const logs = open();
   logs.show([log]);
@@ -91,7 +91,7 @@ test('after several rotations at once, the file before is the last that the engi
   t.is(readFileSync(at('data/logs', LINK), 'utf8'), 'three\n');
 });
 
-test('a container that has not begun to write has a log as soon as there is one', (t) => {
+test("a container's log path appears as soon as the engine creates the log file", (t) => {
   const { at, log, open } = lab(t);
   const logs = open();
   const later = { ...log, path: at('engine/later.log') };
@@ -102,7 +102,7 @@ test('a container that has not begun to write has a log as soon as there is one'
   t.is(readFileSync(at('data/logs', LINK), 'utf8'), 'first\n');
 });
 
-test('the only node of a machine shows its logs in the folders of the machine, and clears away what is of no node', (t) => {
+test("the only node on a machine links its logs into the machine's /var/log, and removes links left by deleted nodes", (t) => {
   const { at, log, open } = lab(t);
   mkdirSync(at('var-log/pods/foreign'), { recursive: true });
   symlinkSync(at('deleted/logs/pods/a_b_c'), at('var-log/pods/a_b_c'));
@@ -117,7 +117,7 @@ test('the only node of a machine shows its logs in the folders of the machine, a
   t.deepEqual(readdirSync(at('var-log/containers')), []);
 });
 
-test('a node that may not write to the folders of the machine says so once, and has its own', (t) => {
+test("a node that cannot write to the machine's log folders logs that once and still provides its own folders", (t) => {
   const { at, log } = lab(t);
   writeFileSync(at('file'), '');
   const told = memoryLog();
@@ -130,7 +130,7 @@ test('a node that may not write to the folders of the machine says so once, and 
   t.is(told.lines.length, 1);
 });
 
-test('paths of the host that are the own folders of a node', (t) => {
+test("ownPath maps the host paths /var/log/pods and /var/log/containers to the node's own folders", (t) => {
   const { at, open } = lab(t);
   const logs = open();
   t.is(logs.ownPath('/var/log/pods'), at('data/logs/pods'));

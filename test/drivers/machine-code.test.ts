@@ -1,4 +1,4 @@
-/** The machine code that is stored as base64 is what its source compiles to. */
+/** Checks that the machine code stored as base64 equals what its source compiles to. */
 import { readFileSync } from 'node:fs';
 import { COMPILERS, MACHINE_CODE_FILES, rebuildMachineCode } from '#test/scripts/machine-code.ts';
 import { needs } from '#test/support/needs.ts';

@@ -1,4 +1,4 @@
-/** Which certificates of others are believed: over real TLS on loopback. */
+/** Tests of which server certificates outgoing connections trust, over real TLS on loopback. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -46,7 +46,7 @@ test.before(async () => {
   });
   port = server.ports[0] ?? 0;
   stop = () => server.close(0);
-  // As an administrator adds an authority to the machine; it is read when the first connection needs it.
+  // Add an authority to the machine, as an administrator would. The file is read when the first connection needs it.
   writeFileSync(join(folder, 'machine.pem'), pems.root);
   process.env['SSL_CERT_FILE'] = join(folder, 'machine.pem');
 });
@@ -75,11 +75,11 @@ for (const [what, trust, want] of [
   ['the name of a Service', () => ({ systemAuthorities: true, serverName: 'hook.default.svc' }), 200],
   ['another name', () => ({ systemAuthorities: true, serverName: 'other.default.svc' }), NOT_TRUSTED],
 ] as [string, () => Partial<HttpFetchOptions>, number | string][])
-  test(`trusted is ${what}: ${want}`, async (t) => {
+  test(`an HTTPS request verified against ${what} results in ${want}`, async (t) => {
     t.is(await ask(trust()), want);
   });
 
-test('a receiver of alerts behind a Service is asked at its address, and believed by the name that was set', async (t) => {
+test('an alert webhook behind a Service is contacted at its address, and its certificate is verified against the configured name', async (t) => {
   for (const [name, ca, want] of [
     ['hook.default.svc', pems.own, 200],
     ['other.default.svc', pems.own, 'ERR_TLS_CERT_ALTNAME_INVALID'],

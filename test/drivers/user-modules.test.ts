@@ -1,4 +1,4 @@
-/** Users' modules load by their syntax, whatever their project declares. */
+/** Checks that a user's module is loaded as ESM or CommonJS according to its syntax, whatever its project declares. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ test.serial(
   },
 );
 
-test.serial('a CommonJS module stays one', async (t) => {
+test.serial('a user module with CommonJS syntax is loaded as CommonJS', async (t) => {
   const folder = projectWith(t, {
     'rules.ts': "import type { A } from './a.ts';\nmodule.exports = { name: require('node:path').sep };",
   });

@@ -1,4 +1,7 @@
-/** The containerd driver without one: what it asks for, and what it does with what an earlier try has left. */
+/**
+ * Tests of the containerd driver with a fake containerd: its requests, and its handling of leftovers from failed
+ * attempts.
+ */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +15,7 @@ import { Fault } from '#src/base/fault.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { containerSpec, sandboxSpec } from '#test/base/ports/contracts/runtime.ts';
 
-test('a sandbox that a failed try has left does not keep its name from the next', async (t) => {
+test('containerd: a sandbox left by a failed attempt is removed, so the next attempt can use its name', async (t) => {
   const there = new Set(['old']);
   const metadata = { uid: 'u', attempt: 0 };
   const answers: Record<string, (id: string) => object> = {
@@ -48,7 +51,7 @@ test('a sandbox that a failed try has left does not keep its name from the next'
   t.is((await runtime.runSandbox(spec)).id, 'new');
 });
 
-test('a Pod leaves no files, also when the engine has lost its sandbox', async (t) => {
+test('containerd: removing a Pod deletes its files, even when the engine has lost its sandbox', async (t) => {
   const there = { uid: 'u', attempt: 0 };
   let isLost = false;
   const call = async (method: string): Promise<object> => {
@@ -71,7 +74,7 @@ test('a Pod leaves no files, also when the engine has lost its sandbox', async (
   t.deepEqual(files(), ['u-1-0'], 'those of another Pod stay');
 });
 
-test('an image for sandboxes that nobody told of is made when it is missed', async (t) => {
+test('containerd: an unannounced sandbox image is provided when RunPodSandbox reports it missing, and the call is retried', async (t) => {
   const asked: string[] = [];
   const call = async (method: string): Promise<object> => {
     asked.push(method);
@@ -97,7 +100,7 @@ for (const [version, cni] of [
   ['1', { binDir: 'programs' }],
   ['2', { binDir: '', binDirs: ['elsewhere', 'programs'] }],
 ] as const)
-  test(`containerd ${version} tells where the programs for networks lie`, async (t) => {
+  test(`the CNI plugins are installed in the directory that containerd ${version} reports`, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'kt-cri-'));
     t.teardown(() => rmSync(directory, { recursive: true }));
     const at = (name: string): string => (name === '' ? '' : join(directory, name));
@@ -112,7 +115,7 @@ for (const [version, cni] of [
     t.deepEqual(readdirSync(at('programs')).toSorted(), ['kontiki', 'loopback']);
   });
 
-test('where containerd leaves control groups to systemd, those of Pods are in a slice', async (t) => {
+test('when containerd uses the systemd cgroup driver, the cgroup parent of Pods is a slice', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-cri-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const parentFor = async (options: object): Promise<unknown> => {
@@ -129,7 +132,7 @@ test('where containerd leaves control groups to systemd, those of Pods are in a 
   t.is(await parentFor({ SystemdCgroup: false }), '');
 });
 
-test('a log that containerd does not begin anew stays where it was', async (t) => {
+test('a log file stays in place when containerd fails to reopen it during rotation', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-cri-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const path = join(directory, 'log');
@@ -139,7 +142,7 @@ test('a log that containerd does not begin anew stays where it was', async (t) =
   t.is(readFileSync(path, 'utf8'), 'a long line');
 });
 
-test('containerd: mounts are read-only all the way down where a Pod asks for it and the engine can', async (t) => {
+test('containerd: mounts are recursively read-only when the Pod requests it and the engine supports it', async (t) => {
   const mount = { volume: 'v', hostPath: '/h', containerPath: '/v', readOnly: true } as const;
   const seen = (canRecurse: boolean): unknown => {
     const mounts = [mount, { ...mount, recursiveReadOnly: 'IfPossible' as const }];
@@ -175,7 +178,7 @@ test('containerd: mounts are read-only all the way down where a Pod asks for it 
   t.deepEqual((await prepareCri({ call } as unknown as CriEngine, memoryLog())).recursiveHandlers, ['']);
 });
 
-test('it reads a seccomp profile itself, by its whole path', (t) => {
+test('containerd: a Localhost seccomp profile is passed to the engine by its absolute path', (t) => {
   const config = containerConfig(containerSpec({ seccomp: { type: 'Localhost', profile: 'profiles/audit.json' } }), {
     owner: { node: 'n1', directory: '/d' },
     sandbox: { id: 's', spec: sandboxSpec() },

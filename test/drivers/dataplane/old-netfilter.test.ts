@@ -1,4 +1,7 @@
-/** The rules of the data plane before the real programs of old systems, each time in a network namespace of its own. */
+/**
+ * Tests the data plane's rules against real old versions of nft and iptables, each time in a separate network
+ * namespace.
+ */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { NodeNetwork, PodPolicy } from '#src/base/ports/dataplane.ts';
@@ -27,13 +30,13 @@ const network: NodeNetwork = {
 };
 const prefix = devicePrefix(network.clusterId);
 
-withOld('nft 0.9.8 loads the rules of NetworkPolicies, and no name in them is a keyword of 1.0.2', async (t) => {
+withOld('nft 0.9.8 loads the NetworkPolicy rules, and no name in them is a keyword of nft 1.0.2', async (t) => {
   const peers = { ips: ['10.1.0.3'], blocks: [{ cidr: '192.0.2.0/24', except: ['192.0.2.7/32'] }] };
   const rules = [{ policy: 'default/web', peers, ports: [{ protocol: 'TCP' as const, from: 80, to: 90 }] }];
   const policies: PodPolicy[] = [{ ip: '10.1.0.2', ingress: rules, egress: [] }];
   const script = `${oldNft} -f - && ${oldNft} list ruleset`;
   t.regex(await run(UNSHARE, ['--net', 'sh', '-c', script], policyRuleset(network, policies)), /10\.1\.0\.2 : jump/);
-  // 0.9.8 refuses only the first of the two.
+  // nft 0.9.8 rejects only `to` as a name, so `from` has to be checked here.
   t.notRegex(policyRuleset(network, policies), /\b(map|set|chain) (to|from) /);
 });
 
@@ -89,10 +92,13 @@ withIptables("this machine's iptables-save keeps the mark of the rule in DOCKER-
   t.deepEqual(await savedAfter(OF_EARLIER_RELEASE, { isOld: false }), SAVED);
 });
 
-withNft('the cause of a refused nft run is its message with the refused part, and no line of ^^^', async (t) => {
-  const many = Array.from({ length: 200 }, (_, i) => `10.0.0.${i}`).join(', ');
-  const text = `table ip t { set s { type ipv4_addr; }; }\nadd element ip t s { ${many}, 10.0.0.0/8, ${many} }\n`;
-  const error = await t.throwsAsync(run(UNSHARE, ['--net', NFT, '-f', '-'], text));
-  t.regex(error?.message ?? '', /failed: Error: .*interval.* \(in '….*10\.0\.0\.0\/8.*…'\)$/);
-  t.notRegex(error?.message ?? '', /\^/);
-});
+withNft(
+  "the error of a failed nft run has nft's message and the rejected part of the input, without the ^^^ line",
+  async (t) => {
+    const many = Array.from({ length: 200 }, (_, i) => `10.0.0.${i}`).join(', ');
+    const text = `table ip t { set s { type ipv4_addr; }; }\nadd element ip t s { ${many}, 10.0.0.0/8, ${many} }\n`;
+    const error = await t.throwsAsync(run(UNSHARE, ['--net', NFT, '-f', '-'], text));
+    t.regex(error?.message ?? '', /failed: Error: .*interval.* \(in '….*10\.0\.0\.0\/8.*…'\)$/);
+    t.notRegex(error?.message ?? '', /\^/);
+  },
+);

@@ -18,7 +18,7 @@ const refusing =
   (services) =>
     Promise.resolve(!services.some(isRefused));
 
-test('one refused Service among thousands is left out alone', async (t) => {
+test('when nft rejects one Service among thousands, only that Service is left out of the table', async (t) => {
   const services = many(10_000);
   const left = reduced(
     services,
@@ -31,7 +31,7 @@ test('one refused Service among thousands is left out alone', async (t) => {
 });
 
 for (const count of [1, 500])
-  test(`${count} Services whose affinity is refused are served without it`, async (t) => {
+  test(`${count} Services whose session affinity rules are rejected are served without affinity`, async (t) => {
     const services = [serviceOf('plain'), ...many(count, { sessionAffinity: true })];
     const left = reduced(
       services,
@@ -44,14 +44,14 @@ for (const count of [1, 500])
     t.false(left.some(({ sessionAffinity }) => sessionAffinity));
   });
 
-test('without source ranges an address is closed, not opened to all', async (t) => {
+test('when source range rules are rejected, the restricted address is closed rather than opened to everyone', async (t) => {
   const restricted = { ips: ['192.0.2.1'], ranges: ['198.51.100.0/24'] };
   const services = [serviceOf('a', { externalIps: ['192.0.2.1', '192.0.2.2'], restricted })];
   const reduction = await reduce(services, (_, form) => Promise.resolve(form === 'basic'));
   t.deepEqual(reduced(services, reduction!), [serviceOf('a', { externalIps: ['192.0.2.2'] })]);
 });
 
-test('the search gives up when no table is accepted, or after a bounded number of checks', async (t) => {
+test('the search for rejected Services gives up when no table is accepted, or after a bounded number of checks', async (t) => {
   t.is(await reduce(many(3), () => Promise.resolve(false)), undefined);
   t.is(
     await reduce(

@@ -1,4 +1,4 @@
-/** The table of the Services, changed step by step, is what it would be if it were made at once. */
+/** Checks that incremental updates of the Service table give the same result as building it from scratch. */
 import test, { type ExecutionContext } from 'ava';
 import { ServiceTable, type TableChange } from '#src/drivers/dataplane/service-table.ts';
 import type { ServicePort } from '#src/base/ports/dataplane.ts';
@@ -9,9 +9,9 @@ const SEEDS = 30;
 const isPod = (ip: string): boolean => ip !== '10.1.0.3';
 const STEPS = 25;
 
-/** Few addresses, so that Services claim the same ones. */
+/** Generates a Service from a small set of addresses, so that Services conflict. */
 function randomService(random: Prng, id: string): ServicePort {
-  /** Each is there once, in any order. */
+  /** Returns distinct endpoints in random order. */
   const some = (count: number): { ip: string; port: number }[] => {
     const first = random.below(5);
     const step = 1 + random.below(4);
@@ -40,7 +40,7 @@ class Kernel {
   readonly elements = new Set<string>();
   readonly chains = new Set<string>();
 
-  /** As strict as nft: nothing is there twice, and only what is there can go. */
+  /** Applies a change as strictly as nft does: nothing may be added twice, and only existing items may be deleted. */
   apply(change: TableChange): string[] {
     const wrong: string[] = [];
     const each = (all: Map<string, string[]>): string[] =>
@@ -63,11 +63,11 @@ function elementsOf(table: ServiceTable): string[] {
   return texts.toSorted();
 }
 
-/** Which endpoints there are, whatever their numbers. */
+/** Strips the index numbers from endpoint elements, so that only the endpoints are compared. */
 const unnumbered = (elements: Iterable<string>): string[] =>
   [...elements].map((element) => element.replace(/^(n?(?:ep|pick) .*)\. \d+: /, '$1: ')).toSorted();
 
-/** Made in steps, between which others may run. */
+/** Builds the table with `ServiceTable.steps`, which yields so that other work can run in between. */
 function sliced(t: ExecutionContext, services: ServicePort[]): ServiceTable {
   const work = ServiceTable.steps(services, isPod);
   for (let steps = 0; ; steps += 1) {
@@ -79,7 +79,7 @@ function sliced(t: ExecutionContext, services: ServicePort[]): ServiceTable {
 }
 
 for (let seed = 1; seed <= SEEDS; seed += 1) {
-  test(`step by step as at once, seed ${seed}`, (t) => {
+  test(`incremental updates of the Service table equal a full rebuild, seed ${seed}`, (t) => {
     const random = createPrng(seed);
     const table = new ServiceTable([], isPod);
     const kernel = new Kernel();
@@ -103,7 +103,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
 }
 
 for (const sessionAffinity of [false, true])
-  test(`one Pod more or less of many changes few elements, ${sessionAffinity ? 'with' : 'without'} affinity`, (t) => {
+  test(`adding or removing one of many endpoints changes few table elements, ${sessionAffinity ? 'with' : 'without'} affinity`, (t) => {
     const service = (...without: number[]): ServicePort => ({
       id: 's',
       protocol: 'TCP',
@@ -122,7 +122,7 @@ for (const sessionAffinity of [false, true])
     }
   });
 
-test('a ClusterIP is never taken away by an external address of another Service', (t) => {
+test("another Service's external IP never overrides a ClusterIP", (t) => {
   const service = (id: string, clusterIp: string, externalIps: string[]): ServicePort => ({
     id,
     protocol: 'TCP',

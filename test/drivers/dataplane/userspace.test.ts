@@ -1,4 +1,4 @@
-/** What the userspace proxy carries beside plain connections: datagrams, clients that close half, Pods of other machines. */
+/** Tests of the userspace proxy beyond plain connections: UDP, half-closed connections, and Pods on other machines. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -38,7 +38,7 @@ const service = (change: Partial<ServicePort>): ServicePort => ({
   ...change,
 });
 
-/** Says its address and what it was told, once it has all of it. */
+/** Starts a server that reads until the end of input, then replies with its address and the received text. */
 async function serve(t: ExecutionContext, host: string): Promise<void> {
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     let said = '';
@@ -59,25 +59,25 @@ async function tell(host: string, words: string): Promise<string> {
   return answer;
 }
 
-test('a client that has said all still gets its answer', async (t) => {
+test('the userspace proxy delivers the response to a client that has half-closed its connection', async (t) => {
   await serve(t, '127.78.0.2');
   const dataplane = await dataplaneOf(t, 'half');
   await dataplane.applyServices([service({ endpoints: [{ ip: '127.78.0.2', port: 8085 }] })]);
   t.is(await tell('127.79.0.9', 'hello'), '127.78.0.2 hello');
 });
 
-/** Of the connections to a port that are open, how many of their ends here look for the other one now and then. */
+/** Returns, for each open connection to a local port, whether TCP keep-alive is active on the local end. */
 function watched(port: number): boolean[] {
   const at = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
   const lines = ['tcp', 'tcp6'].flatMap((name) => readFileSync(`/proc/self/net/${name}`, 'utf8').split('\n'));
   const open = lines
     .map((line) => line.trim().split(/\s+/))
     .filter(([, here, , state]) => here?.endsWith(at) && state === '01');
-  // The second timer of a connection that has nothing to send.
+  // Timer type 02 is the keep-alive timer of an idle connection.
   return open.map(([, , , , , timer]) => timer?.startsWith('02') === true);
 }
 
-test('a client that vanishes does not keep its place at a port for ever', async (t) => {
+test('hostPort connections use TCP keep-alive, so a vanished client does not hold its connection forever', async (t) => {
   const silent = createServer(() => undefined).listen(8085, '127.78.5.2');
   t.teardown(() => void silent.close());
   await once(silent, 'listening');
@@ -96,14 +96,14 @@ test('a client that vanishes does not keep its place at a port for ever', async 
     const client = connect(at, host);
     t.teardown(() => void client.destroy());
     await once(client, 'connect');
-    // Until this process has taken the connection.
+    // Wait until this process has accepted the connection.
     for (let i = 0; i < 100 && !watched(at).includes(true); i += 1)
       await new Promise((resolve) => setImmediate(resolve));
     t.deepEqual(watched(at), [true]);
   }
 });
 
-test('a UDP client hears a hostPort from the address that it asked, also one that the machine got later', async (t) => {
+test('a UDP hostPort replies from the address that the client used, even an address that the machine got later', async (t) => {
   const pod = createSocket('udp4').on('message', (text, { port, address }) =>
     pod.send(`${String(text)}!`, port, address),
   );
@@ -141,7 +141,7 @@ test('a UDP client hears a hostPort from the address that it asked, also one tha
   );
 });
 
-/** What a link between nodes gives, over a connection. */
+/** Wraps a socket in the stream interface that a link between nodes provides. */
 function streamOver(socket: Socket): CarriedStream {
   const chunks = socket.iterator();
   return {
@@ -153,7 +153,7 @@ function streamOver(socket: Socket): CarriedStream {
   };
 }
 
-test('a Pod of another machine is reached by the carrier, and one that it does not reach is passed over', async (t) => {
+test('the userspace proxy reaches a Pod on another machine through the carrier, and skips a Pod that is unreachable', async (t) => {
   await serve(t, '127.78.1.2');
   const dataplane = await dataplaneOf(t, 'away');
   const asked: PodPlace[] = [];
@@ -173,7 +173,7 @@ test('a Pod of another machine is reached by the carrier, and one that it does n
   t.deepEqual([...new Set(asked.map(({ node }) => node))].toSorted(), ['b', 'gone']);
 });
 
-test('the answer from another machine is whole, also for a client that had said all before', async (t) => {
+test('a response from a Pod on another machine arrives complete, even if the client has already half-closed', async (t) => {
   const dataplane = await dataplaneOf(t, 'whole');
   const ignore = (): void => undefined;
   const near: StreamEnd = createStreamEnd(1, (message) => far.receive(message), ignore);
@@ -189,7 +189,7 @@ test('the answer from another machine is whole, also for a client that had said 
   t.is((await answer).length, 200_000);
 });
 
-test.serial('an address for datagrams that is taken costs no descriptor, however often it is asked for', async (t) => {
+test.serial('repeated attempts to listen on a UDP address that is in use leak no file descriptors', async (t) => {
   const holder = createSocket('udp4').bind({ port: PORT, address: '127.79.0.12', exclusive: true });
   t.teardown(() => void holder.close());
   await once(holder, 'listening');
@@ -205,7 +205,7 @@ test.serial('an address for datagrams that is taken costs no descriptor, however
   t.true(open() < before + 10);
 });
 
-test('datagrams go to one endpoint for each client, and to the next when it is replaced', async (t) => {
+test("the userspace proxy sends a UDP client's datagrams to one endpoint, and switches when that endpoint is replaced", async (t) => {
   for (const host of ['127.78.2.2', '127.78.2.3']) {
     const server = createSocket('udp4');
     server.on('message', (_, from) => server.send(host, from.port, from.address));
@@ -227,12 +227,12 @@ test('datagrams go to one endpoint for each client, and to the next when it is r
   t.deepEqual([await ask(), await ask()], ['127.78.2.2', '127.78.2.2']);
   await dataplane.applyServices([to('127.78.2.3')]);
   t.is(await ask(), '127.78.2.3');
-  // It ends, and goes on serving.
+  // The endpoint is terminating but still serving, so the client stays with it.
   await dataplane.applyServices([{ ...to('127.78.2.2'), kept: to('127.78.2.3').endpoints }]);
   t.is(await ask(), '127.78.2.3');
 });
 
-test('datagrams of one client from several ports go to one endpoint with affinity', async (t) => {
+test('with session affinity, datagrams from several ports of one client go to the same endpoint', async (t) => {
   for (const host of ['127.78.3.2', '127.78.3.3']) {
     const server = createSocket('udp4');
     server.on('message', (_, from) => server.send(host, from.port, from.address));
@@ -255,7 +255,7 @@ test('datagrams of one client from several ports go to one endpoint with affinit
   t.is(met.size, 1);
 });
 
-test('internalTrafficPolicy Local is for the address of the Service, not for its node port', async (t) => {
+test("internalTrafficPolicy Local applies to a Service's ClusterIP but not to its node port", async (t) => {
   await serve(t, '127.78.4.2');
   const dataplane = await dataplaneOf(t, 'local');
   const endpoints = [{ ip: '127.78.4.2', port: 8085 }];

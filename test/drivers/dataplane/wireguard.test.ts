@@ -12,12 +12,12 @@ function canEncrypt(): boolean {
     execFileSync('unshare', ['--net', 'sh', '-c', make], { stdio: 'ignore' });
     return true;
   } catch {
-    return false; // Not allowed in this container, or nothing that could do it.
+    return false; // This container does not allow it, or no WireGuard implementation is installed.
   }
 }
 
 needs('root, and WireGuard (Debian: wireguard-tools, wireguard-go)', canEncrypt())(
-  'wireguard: Pods of two machines reach each other over a link that carries nothing in the clear',
+  'wireguard: Pods on two machines reach each other, and no traffic between the machines is unencrypted',
   async (t) => {
     const { stdout } = await promisify(execFile)('unshare', machine('first'), {
       timeout: 300_000,
@@ -33,7 +33,7 @@ needs('root, and WireGuard (Debian: wireguard-tools, wireguard-go)', canEncrypt(
   },
 );
 
-test('the cause of a failure of wireguard-go is what follows its framed notice', (t) => {
+test("causeIn extracts wireguard-go's error message from after its boxed notice", (t) => {
   const said =
     '┌───┐\n│   │\n│ Running wireguard-go is not required │\n└───┘\nERROR: (kw0) UAPI listen error: unix socket in use\n';
   t.is(causeIn(said), 'ERROR: (kw0) UAPI listen error: unix socket in use');

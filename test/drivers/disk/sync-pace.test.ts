@@ -1,8 +1,8 @@
-/** Which syncs may hold the event loop. */
+/** Tests of `SyncPace`, which decides whether an fsync may block the event loop. */
 import test from 'ava';
 import { SyncPace } from '#src/drivers/disk/sync-pace.ts';
 
-/** The share of syncs that are waited for in place, and the time that slow ones of them took. */
+/** Returns the share of fsyncs that ran synchronously, and the time for which the slow ones blocked the event loop. */
 function ran(times: readonly number[]): { share: number; heldMs: number } {
   const pace = new SyncPace();
   let count = 0;
@@ -20,12 +20,12 @@ function ran(times: readonly number[]): { share: number; heldMs: number } {
 const every = (nth: number, slowMs: number): number[] =>
   Array.from({ length: 10_000 }, (_, i) => (i % nth === nth - 1 ? slowMs : 0.3));
 
-test('a quick disk that is slow now and then is waited for in place', (t) => {
+test('on a fast disk with occasional slow fsyncs, nearly all fsyncs run synchronously', (t) => {
   t.true(ran(every(100, 5)).share > 0.95);
   t.true(ran(every(50, 2)).share > 0.95);
 });
 
-test('a slow disk holds the event loop for a small part of the time', (t) => {
+test('on a slow disk, fsyncs block the event loop for only a small share of the time', (t) => {
   for (const [nth, slowMs] of [
     [1, 3],
     [20, 5],
@@ -37,18 +37,18 @@ test('a slow disk holds the event loop for a small part of the time', (t) => {
   }
 });
 
-test('a disk that is never quick never holds the event loop', (t) => {
+test('on a disk that is always slow, no fsync blocks the event loop', (t) => {
   t.is(ran(every(1, 5)).share, 0);
   t.is(ran(every(1, 2000)).share, 0);
 });
 
-test('a busy machine, where the thread pool answers late, does not make a quick disk slow', (t) => {
+test('thread pool delays on a busy machine do not make SyncPace treat a fast disk as slow', (t) => {
   const pace = new SyncPace();
   for (let i = 0; i < 40; i += 1) pace.pooled(i % 2 === 0 ? 2 : 9);
   t.true(pace.inPlace);
 });
 
-test('much to write is left to the thread pool', (t) => {
+test('the fsync after a large write runs in the thread pool', (t) => {
   const pace = new SyncPace();
   for (let i = 0; i < 100; i += 1) pace.pooled(0.3);
   t.true(pace.inPlace);

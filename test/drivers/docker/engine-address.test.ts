@@ -1,4 +1,7 @@
-/** The engine is the one that the `docker` command would use. That command writes the contexts, and judges the choice. */
+/**
+ * Checks that Kontiki selects the same engine as the `docker` command, which creates the contexts and serves as the
+ * reference.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +23,7 @@ const docker = (env: NodeJS.ProcessEnv, ...args: string[]): string =>
   execFileSync(DOCKER ?? '', args, { env, encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
 
 needs('the docker command', DOCKER !== undefined)(
-  'DOCKER_HOST wins over DOCKER_CONTEXT, and that over the current context, as for docker',
+  'DOCKER_HOST overrides DOCKER_CONTEXT, which overrides the current context, as in the docker command',
   (t) => {
     const HOME = emptyHome(t);
     docker({ HOME }, 'context', 'create', 'mine', '--docker', `host=unix://${HOME}/mine.sock`);
@@ -47,7 +50,7 @@ test('without DOCKER_HOST or a context the engine is at the default socket', (t)
   t.is(engineAddress({ HOME: emptyHome(t) }).socketPath, '/var/run/docker.sock');
 });
 
-test('a context that does not exist is an error, not the default engine', (t) => {
+test('a Docker context that does not exist is an error, with no fallback to the default engine', (t) => {
   t.throws(() => engineAddress({ HOME: emptyHome(t), DOCKER_CONTEXT: 'gone' }), {
     code: 'RUNTIME_UNAVAILABLE',
     message: /the Docker context 'gone' cannot be read.*docker context use/,

@@ -1,8 +1,8 @@
-/** What an engine is told of a login, and what it tells of its failures. */
+/** Tests of the registry credentials sent to Docker, and of the pull failures that Docker reports. */
 import test from 'ava';
 import { authOf, failureIn } from '#src/drivers/docker/pull.ts';
 
-test('a login names the registry as the image does, and never by a pattern', (t) => {
+test("the credentials sent to Docker name the image's registry, never a wildcard pattern", (t) => {
   const login = { registry: '*.example.com/team', username: 'u', password: 'p' };
   const serverOf = (image: string): string => authOf(image, login).serveraddress;
   t.is(serverOf('r.example.com:5000/team/app:1'), 'r.example.com:5000');
@@ -19,4 +19,5 @@ for (const [line, want] of [
   [{ error: '', errorDetail: null }, undefined],
   [null, undefined],
 ] as const)
-  test(`docker: ${JSON.stringify(line)} in a progress stream`, (t) => t.is(failureIn(line), want));
+  test(`docker: failureIn classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
+    t.is(failureIn(line), want));

@@ -1,4 +1,7 @@
-/** Pods that are one container: when their program begins, what a failed start leaves, and whose network is whose. */
+/**
+ * Tests of Docker Pods without a sandbox container: when the program starts, what a failed start leaves, and which
+ * containers share a network.
+ */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
@@ -38,9 +41,9 @@ const onNetns = needs('root, network namespaces and an x86-64', canMakeNetns() &
 interface Node {
   runtime: ContainerEngine;
   directory: string;
-  /** Another life of the node. */
+  /** Creates a new runtime on the same directory, as after a restart of the node. */
   again: () => ContainerEngine;
-  /** A Pod without a container. */
+  /** Creates a Pod that has no container yet. */
   pod: () => Promise<string>;
   start: (sandboxId: string, over: Partial<ContainerSpec>, connect?: Connect) => Promise<string>;
 }
@@ -75,28 +78,31 @@ function open(t: ExecutionContext, docker = engine): Node {
 const logOf = async (runtime: ContainerEngine, id: string): Promise<string> =>
   (await textOf(await runtime.logs(id, logOptions()))).stdout;
 
-asRoot('docker: a program begins with its network, whoever runs it and however little it may do', async (t) => {
-  const { runtime, pod, start } = open(t);
-  const confined = {
-    user: { uid: 1000, gid: 1000 },
-    readOnlyRootFilesystem: true,
-    capabilities: { add: [], drop: ['ALL'] },
-    noNewPrivileges: true,
-    resources: { memoryBytes: 1 },
-  };
-  const script = 'id -u; cat /proc/net/route; hostname; touch /file || echo read-only';
-  const id = await start(await pod(), { ...shell(script), ...confined }, async (netnsPath) => {
-    await new Promise((resolve) => setTimeout(resolve, 50));
-    const [running] = await runtime.listContainers();
-    t.is(running?.state, 'running');
-    t.is(await logOf(runtime, running?.id ?? ''), '');
-    await connectByRoute(netnsPath);
-  });
-  t.is((await ended(runtime, id)).exitCode, 0);
-  t.regex(await logOf(runtime, id), /^1000\nIface[^\n]*\nlo\s+00000000\s[^\n]*\npod-\d+\nread-only\n$/);
-});
+asRoot(
+  "docker: a container's program starts only once its network is ready, even as non-root without capabilities",
+  async (t) => {
+    const { runtime, pod, start } = open(t);
+    const confined = {
+      user: { uid: 1000, gid: 1000 },
+      readOnlyRootFilesystem: true,
+      capabilities: { add: [], drop: ['ALL'] },
+      noNewPrivileges: true,
+      resources: { memoryBytes: 1 },
+    };
+    const script = 'id -u; cat /proc/net/route; hostname; touch /file || echo read-only';
+    const id = await start(await pod(), { ...shell(script), ...confined }, async (netnsPath) => {
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      const [running] = await runtime.listContainers();
+      t.is(running?.state, 'running');
+      t.is(await logOf(runtime, running?.id ?? ''), '');
+      await connectByRoute(netnsPath);
+    });
+    t.is((await ended(runtime, id)).exitCode, 0);
+    t.regex(await logOf(runtime, id), /^1000\nIface[^\n]*\nlo\s+00000000\s[^\n]*\npod-\d+\nread-only\n$/);
+  },
+);
 
-asRoot('docker: an image needs nothing but its program', async (t) => {
+asRoot('docker: an image that contains only its program starts and stops normally', async (t) => {
   const { runtime, pod, start } = open(t);
   const { image } = await createImages(engine, memoryLog()).pause();
   const id = await start(await pod(), { image });
@@ -105,61 +111,67 @@ asRoot('docker: an image needs nothing but its program', async (t) => {
   t.is((await ended(runtime, id)).exitCode, 0);
 });
 
-asRoot('docker: what cannot be started is told as by the engine, also in the next life of the node', async (t) => {
-  const { runtime, again, pod, start } = open(t);
-  const sandboxId = await pod();
-  const failed = await t.throwsAsync(start(sandboxId, { command: ['/etc/hosts'] }), { code: 'RUNTIME_START_FAILED' });
-  t.regex(failed?.message ?? '', /exec: "\/etc\/hosts": permission denied$/);
-  const [state] = await again().listContainers();
-  t.like(state, { state: 'exited', exitCode: 128, reason: 'StartError', message: failed?.message });
-  const unconnected = (): Promise<never> => Promise.reject(new Error('no address is free'));
-  await t.throwsAsync(start(sandboxId, { ...shell('echo ran'), attempt: 1 }, unconnected), {
-    code: 'RUNTIME_START_FAILED',
-    message: /no address is free/,
-  });
-  const all = await runtime.listContainers();
-  const second = all.find(({ attempt }) => attempt === 1);
-  t.is(second?.state, 'exited');
-  t.is(await logOf(runtime, second?.id ?? ''), '');
-});
+asRoot(
+  "docker: a program that cannot start is reported as StartError in the engine's words, also after a node restart",
+  async (t) => {
+    const { runtime, again, pod, start } = open(t);
+    const sandboxId = await pod();
+    const failed = await t.throwsAsync(start(sandboxId, { command: ['/etc/hosts'] }), { code: 'RUNTIME_START_FAILED' });
+    t.regex(failed?.message ?? '', /exec: "\/etc\/hosts": permission denied$/);
+    const [state] = await again().listContainers();
+    t.like(state, { state: 'exited', exitCode: 128, reason: 'StartError', message: failed?.message });
+    const unconnected = (): Promise<never> => Promise.reject(new Error('no address is free'));
+    await t.throwsAsync(start(sandboxId, { ...shell('echo ran'), attempt: 1 }, unconnected), {
+      code: 'RUNTIME_START_FAILED',
+      message: /no address is free/,
+    });
+    const all = await runtime.listContainers();
+    const second = all.find(({ attempt }) => attempt === 1);
+    t.is(second?.state, 'exited');
+    t.is(await logOf(runtime, second?.id ?? ''), '');
+  },
+);
 
-asRoot('docker: all that runs in a Pod at once has one network; the next container brings another one', async (t) => {
-  const { runtime, pod, start } = open(t);
-  const sandboxId = await pod();
-  const connected: string[] = [];
-  const connect = async (netnsPath: string): Promise<void> => {
-    connected.push(readlinkSync(netnsPath));
-    await connectByRoute(netnsPath);
-  };
-  const begin = (name: string, attempt = 0): Promise<string> =>
-    start(sandboxId, { ...shell('hostname; sleep 300'), name, attempt }, connect);
-  const networkOf = async (id: string): Promise<string> =>
-    readlinkSync(`/proc/${(await runtime.inspectContainer(id)).pid}/ns/net`);
-  const end = async (id: string): Promise<void> => {
-    await runtime.signalContainer(id, 'SIGKILL');
-    await ended(runtime, id);
-  };
-  const [main, debug] = await Promise.all([begin('main'), begin('debug')]);
-  const [first = ''] = connected;
-  t.deepEqual([await networkOf(main), await networkOf(debug), ...connected], [first, first, first]);
-  // Whichever came first: the other one stays.
-  await end(main);
-  const second = await begin('main', 1);
-  t.is(await networkOf(second), first);
-  await end(debug);
-  const said = until('its name', async () => await logOf(runtime, second));
-  t.regex(await said, /^pod-\d+\n$/);
-  const other = await begin('debug-2');
-  t.is(await networkOf(other), first);
-  t.is(connected.length, 1);
-  await end(second);
-  await end(other);
-  await t.throwsAsync(runtime.dial(sandboxId, 80), { code: 'RUNTIME_DIAL', message: /connection refused/ });
-  t.not(await networkOf(await begin('main', 2)), first);
-  t.is(connected.length, 2);
-});
+asRoot(
+  'docker: containers that run in a Pod at the same time share one network; after all exit, the next gets a new one',
+  async (t) => {
+    const { runtime, pod, start } = open(t);
+    const sandboxId = await pod();
+    const connected: string[] = [];
+    const connect = async (netnsPath: string): Promise<void> => {
+      connected.push(readlinkSync(netnsPath));
+      await connectByRoute(netnsPath);
+    };
+    const begin = (name: string, attempt = 0): Promise<string> =>
+      start(sandboxId, { ...shell('hostname; sleep 300'), name, attempt }, connect);
+    const networkOf = async (id: string): Promise<string> =>
+      readlinkSync(`/proc/${(await runtime.inspectContainer(id)).pid}/ns/net`);
+    const end = async (id: string): Promise<void> => {
+      await runtime.signalContainer(id, 'SIGKILL');
+      await ended(runtime, id);
+    };
+    const [main, debug] = await Promise.all([begin('main'), begin('debug')]);
+    const [first = ''] = connected;
+    t.deepEqual([await networkOf(main), await networkOf(debug), ...connected], [first, first, first]);
+    // Whichever container started first, the other one keeps the network.
+    await end(main);
+    const second = await begin('main', 1);
+    t.is(await networkOf(second), first);
+    await end(debug);
+    const said = until('its name', async () => await logOf(runtime, second));
+    t.regex(await said, /^pod-\d+\n$/);
+    const other = await begin('debug-2');
+    t.is(await networkOf(other), first);
+    t.is(connected.length, 1);
+    await end(second);
+    await end(other);
+    await t.throwsAsync(runtime.dial(sandboxId, 80), { code: 'RUNTIME_DIAL', message: /connection refused/ });
+    t.not(await networkOf(await begin('main', 2)), first);
+    t.is(connected.length, 2);
+  },
+);
 
-asRoot('docker: who has a volume for its shared memory can be joined, too', async (t) => {
+asRoot('docker: a second container can join a container that mounts a volume at /dev/shm', async (t) => {
   const { runtime, pod, start } = open(t);
   const sandboxId = await pod();
   const podUid = (await runtime.listSandboxes())[0]?.podUid ?? '';
@@ -171,7 +183,7 @@ asRoot('docker: who has a volume for its shared memory can be joined, too', asyn
   t.regex(await logOf(runtime, id), /^pod-\d+\n$/);
 });
 
-asRoot('docker: who comes after a container that could not be connected does not join it', async (t) => {
+asRoot('docker: a new container does not join an earlier one whose network setup failed', async (t) => {
   let isAway = false;
   const calls = Object.create(engine.calls, {
     getContainer: {
@@ -200,43 +212,52 @@ asRoot('docker: who comes after a container that could not be connected does not
   t.is(await logOf(runtime, id), 'ran\n');
 });
 
-asRoot('docker: a node that dies before it has connected a container finds it waiting', async (t) => {
-  const { runtime, directory, again, pod, start } = open(t);
-  const sandboxId = await pod();
-  const waiting = Promise.withResolvers<void>();
-  void start(sandboxId, shell('echo ran; sleep 300'), () => {
-    waiting.resolve();
-    return new Promise(() => undefined); // For ever, as for a node that has died.
-  });
-  await waiting.promise;
-  const [sandbox] = await again().listSandboxes();
-  t.like(sandbox, { id: sandboxId, state: 'ready', ip: '10.9.8.7' });
-  const id = (await runtime.listContainers())[0]?.id ?? '';
-  t.is(await logOf(runtime, id), '');
-  await connectByRoute(sandbox?.netnsPath ?? '');
-  await until('the program', async () => (await logOf(runtime, id)) === 'ran\n');
-  // As a power cut may leave it.
-  rmSync(join(directory, 'runtime/docker', sandboxId.slice('lone-'.length)), { recursive: true });
-  const later = again();
-  t.like(await later.listSandboxes(), { length: 1, 0: { id: sandboxId, state: 'notReady' } });
-  await later.removeSandbox(sandboxId);
-  t.deepEqual([await later.listSandboxes(), await later.listContainers()], [[], []]);
-});
+asRoot(
+  'docker: a node that dies before it connects a container finds the container still waiting after the restart',
+  async (t) => {
+    const { runtime, directory, again, pod, start } = open(t);
+    const sandboxId = await pod();
+    const waiting = Promise.withResolvers<void>();
+    void start(sandboxId, shell('echo ran; sleep 300'), () => {
+      waiting.resolve();
+      return new Promise(() => undefined); // The promise never settles, as if the node had died.
+    });
+    await waiting.promise;
+    const [sandbox] = await again().listSandboxes();
+    t.like(sandbox, { id: sandboxId, state: 'ready', ip: '10.9.8.7' });
+    const id = (await runtime.listContainers())[0]?.id ?? '';
+    t.is(await logOf(runtime, id), '');
+    await connectByRoute(sandbox?.netnsPath ?? '');
+    await until('the program', async () => (await logOf(runtime, id)) === 'ran\n');
+    // A power failure can lose the sandbox's directory.
+    rmSync(join(directory, 'runtime/docker', sandboxId.slice('lone-'.length)), { recursive: true });
+    const later = again();
+    t.like(await later.listSandboxes(), { length: 1, 0: { id: sandboxId, state: 'notReady' } });
+    await later.removeSandbox(sandboxId);
+    t.deepEqual([await later.listSandboxes(), await later.listContainers()], [[], []]);
+  },
+);
 
-asRoot('docker: a container that somebody else starts again ends, and is not left without a network', async (t) => {
-  const { runtime, pod, start } = open(t);
-  t.teardown(runtime.onEvent(() => undefined));
-  const id = await start(await pod(), shell('sleep 300'));
-  const { pid, startedAtMs } = await runtime.inspectContainer(id);
-  await engine.calls.getContainer(id).restart({ t: 0 });
-  const state = await until('its end', async () => {
-    const seen = await runtime.inspectContainer(id);
-    return seen.startedAtMs !== startedAtMs && seen.pid !== pid && seen.state === 'exited' && seen;
-  });
-  t.is(state.exitCode, 137);
-});
+asRoot(
+  'docker: a container that is restarted outside Kontiki is killed rather than left running without a network',
+  async (t) => {
+    const { runtime, pod, start } = open(t);
+    t.teardown(runtime.onEvent(() => undefined));
+    const id = await start(await pod(), shell('sleep 300'));
+    const { pid, startedAtMs } = await runtime.inspectContainer(id);
+    await engine.calls.getContainer(id).restart({ t: 0 });
+    const state = await until('its end', async () => {
+      const seen = await runtime.inspectContainer(id);
+      return seen.startedAtMs !== startedAtMs && seen.pid !== pid && seen.state === 'exited' && seen;
+    });
+    t.is(state.exitCode, 137);
+  },
+);
 
-/** Reads only when it is told to. Says how much that was, and what becomes of a connection to who had sent it. */
+/**
+ * A server that reads only on command. It prints the number of bytes read, and the result of connecting back to the
+ * sender.
+ */
 const SLOW_READER = `const net = require('node:net');
 net.createServer({ pauseOnConnect: true }, (socket) => {
   process.stdin.once('data', () => {
@@ -246,82 +267,92 @@ net.createServer({ pauseOnConnect: true }, (socket) => {
     });
   });
 }).listen(9, () => console.log('up'))`;
-/** More than the reader's buffer takes, and less than that of who sends. */
+/** This size exceeds the reader's receive buffer but fits in the sender's send buffer. */
 const SENT_BYTES = 30_000;
 
-asRoot('docker: what a program has sent arrives after its end, and its port is closed, not gone', async (t) => {
-  const { runtime, pod, start } = open(t);
-  const small = "echo '4096 4096 4096' > /proc/sys/net/ipv4/tcp_rmem";
-  const reader = spawn('unshare', [
-    '--net',
-    'sh',
-    '-ec',
-    `${small}; exec "$@"`,
-    'sh',
-    process.execPath,
-    '-e',
-    SLOW_READER,
-  ]);
-  t.teardown(() => reader.kill('SIGKILL'));
-  await once(reader.stdout, 'data');
-  const inside = (netnsPath: string, script: string): unknown =>
-    execFileSync('nsenter', [`--net=${netnsPath}`, 'sh', '-ec', script]);
-  const send = `require('node:net').connect(9, '10.9.8.1').end(Buffer.alloc(${SENT_BYTES}), () => process.exit())`;
-  const id = await start(await pod(), { command: ['node', '-e', send] }, (netnsPath) => {
-    const link = `ip link add eth0 type veth peer name eth0 netns ${/\d+/.exec(netnsPath)?.[0]}`;
-    const up = (ip: string): string => `ip address add ${ip}/24 dev eth0; ip link set eth0 up`;
-    inside(`/proc/${reader.pid}/ns/net`, `${link}; ${up('10.9.8.1')}`);
-    inside(netnsPath, `${up('10.9.8.7')}; ip route add default via 10.9.8.1`);
-    return Promise.resolve();
-  });
-  t.is((await ended(runtime, id)).exitCode, 0);
-  reader.stdin.write('read\n');
-  const [told] = (await once(reader.stdout, 'data', { signal: AbortSignal.timeout(20_000) })) as [Buffer];
-  t.is(String(told), `${SENT_BYTES} ECONNREFUSED\n`);
-});
+asRoot(
+  'docker: data that a program sent is delivered after it exits, and its port then refuses connections instead of vanishing',
+  async (t) => {
+    const { runtime, pod, start } = open(t);
+    const small = "echo '4096 4096 4096' > /proc/sys/net/ipv4/tcp_rmem";
+    const reader = spawn('unshare', [
+      '--net',
+      'sh',
+      '-ec',
+      `${small}; exec "$@"`,
+      'sh',
+      process.execPath,
+      '-e',
+      SLOW_READER,
+    ]);
+    t.teardown(() => reader.kill('SIGKILL'));
+    await once(reader.stdout, 'data');
+    const inside = (netnsPath: string, script: string): unknown =>
+      execFileSync('nsenter', [`--net=${netnsPath}`, 'sh', '-ec', script]);
+    const send = `require('node:net').connect(9, '10.9.8.1').end(Buffer.alloc(${SENT_BYTES}), () => process.exit())`;
+    const id = await start(await pod(), { command: ['node', '-e', send] }, (netnsPath) => {
+      const link = `ip link add eth0 type veth peer name eth0 netns ${/\d+/.exec(netnsPath)?.[0]}`;
+      const up = (ip: string): string => `ip address add ${ip}/24 dev eth0; ip link set eth0 up`;
+      inside(`/proc/${reader.pid}/ns/net`, `${link}; ${up('10.9.8.1')}`);
+      inside(netnsPath, `${up('10.9.8.7')}; ip route add default via 10.9.8.1`);
+      return Promise.resolve();
+    });
+    t.is((await ended(runtime, id)).exitCode, 0);
+    reader.stdin.write('read\n');
+    const [told] = (await once(reader.stdout, 'data', { signal: AbortSignal.timeout(20_000) })) as [Buffer];
+    t.is(String(told), `${SENT_BYTES} ECONNREFUSED\n`);
+  },
+);
 
-onNetns('the gate becomes a program as the engine does, or says why not', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'kontiki-gate-'));
-  const gate = (await placeGate(directory)) ?? '';
-  const children: ChildProcess[] = [];
-  t.teardown(() => {
-    for (const child of children) child.kill('SIGKILL');
-    rmSync(directory, { recursive: true });
-  });
-  const programs = join(directory, 'bin');
-  mkdirSync(programs);
-  writeFileSync(join(programs, 'foreign'), 'of another processor', { mode: 0o755 });
-  writeFileSync(join(programs, 'script'), '#!/no/such/interpreter\n', { mode: 0o755 });
-  writeFileSync(join(programs, 'text'), 'echo ran\n', { mode: 0o644 });
-  /** What it says and its exit code, or why it was not started. */
-  const run = async (...command: string[]): Promise<string> => {
-    const script = `ip link set lo up; ip route add default dev lo; PATH=${programs}:$PATH; exec "$@"`;
-    const child = spawn('unshare', ['--net', 'sh', '-ec', script, 'sh', gate, ...command]);
-    children.push(child);
-    let said = '';
-    for (const output of [child.stdout, child.stderr]) output.on('data', (data: Buffer) => void (said += String(data)));
-    const over = once(child, 'close').then(([code]) => `${said}${code}`);
-    const hasFailed = (): boolean => readFileSync(`/proc/${child.pid}/comm`, 'utf8').startsWith('start failed');
-    await Promise.race([over, until('its end', () => Promise.resolve(hasFailed()))]).catch(() => undefined);
-    const wrong = await passGate(child.pid ?? 0, command[0] ?? '');
-    return wrong ?? (await over);
-  };
-  const start = 'unable to start container process: exec:';
-  t.deepEqual(await Promise.all([run('sh', '-c', 'echo $0; exit 3', 'ran'), run('foreign'), run('script')]), [
-    'ran\n3',
-    `exec ${programs}/foreign: exec format error\n1`,
-    `exec ${programs}/script: no such file or directory\n1`,
-  ]);
-  t.deepEqual(await Promise.all([run('none'), run('text'), run('/none'), run(join(programs, 'text')), run(programs)]), [
-    `${start} "none": executable file not found in $PATH`,
-    `${start} "text": executable file not found in $PATH`,
-    `${start} "/none": stat /none: no such file or directory`,
-    `${start} "${programs}/text": permission denied`,
-    `${start} "${programs}": permission denied`,
-  ]);
-});
+onNetns(
+  "the gate program executes the container's command as the engine would, or reports why it cannot",
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'kontiki-gate-'));
+    const gate = (await placeGate(directory)) ?? '';
+    const children: ChildProcess[] = [];
+    t.teardown(() => {
+      for (const child of children) child.kill('SIGKILL');
+      rmSync(directory, { recursive: true });
+    });
+    const programs = join(directory, 'bin');
+    mkdirSync(programs);
+    writeFileSync(join(programs, 'foreign'), 'of another processor', { mode: 0o755 });
+    writeFileSync(join(programs, 'script'), '#!/no/such/interpreter\n', { mode: 0o755 });
+    writeFileSync(join(programs, 'text'), 'echo ran\n', { mode: 0o644 });
+    /** Returns the command's output and exit code, or the reason why it was not started. */
+    const run = async (...command: string[]): Promise<string> => {
+      const script = `ip link set lo up; ip route add default dev lo; PATH=${programs}:$PATH; exec "$@"`;
+      const child = spawn('unshare', ['--net', 'sh', '-ec', script, 'sh', gate, ...command]);
+      children.push(child);
+      let said = '';
+      for (const output of [child.stdout, child.stderr])
+        output.on('data', (data: Buffer) => void (said += String(data)));
+      const over = once(child, 'close').then(([code]) => `${said}${code}`);
+      const hasFailed = (): boolean => readFileSync(`/proc/${child.pid}/comm`, 'utf8').startsWith('start failed');
+      await Promise.race([over, until('its end', () => Promise.resolve(hasFailed()))]).catch(() => undefined);
+      const wrong = await passGate(child.pid ?? 0, command[0] ?? '');
+      return wrong ?? (await over);
+    };
+    const start = 'unable to start container process: exec:';
+    t.deepEqual(await Promise.all([run('sh', '-c', 'echo $0; exit 3', 'ran'), run('foreign'), run('script')]), [
+      'ran\n3',
+      `exec ${programs}/foreign: exec format error\n1`,
+      `exec ${programs}/script: no such file or directory\n1`,
+    ]);
+    t.deepEqual(
+      await Promise.all([run('none'), run('text'), run('/none'), run(join(programs, 'text')), run(programs)]),
+      [
+        `${start} "none": executable file not found in $PATH`,
+        `${start} "text": executable file not found in $PATH`,
+        `${start} "/none": stat /none: no such file or directory`,
+        `${start} "${programs}/text": permission denied`,
+        `${start} "${programs}": permission denied`,
+      ],
+    );
+  },
+);
 
-test('a program and its arguments: those of the image where the Pod names none', (t) => {
+test("commandOf uses the image's entrypoint and arguments where the Pod specifies none", (t) => {
   const of = (over: Partial<ContainerSpec>, entrypoint = ['/entry'], cmd = ['serve']): string =>
     commandOf(containerSpec(over), { entrypoint, cmd }).join(' ');
   t.is(of({}), '/entry serve');

@@ -91,7 +91,7 @@ const SENDERS: Record<string, (url: string) => Promise<unknown>> = {
   },
 };
 for (const [name, send] of Object.entries(SENDERS))
-  test.serial(`${name} uses the machine's proxy and authorities, and has a User-Agent`, async (t) => {
+  test.serial(`${name} uses the machine's proxy and certificate authorities, and sends a User-Agent`, async (t) => {
     await send(`https://${secure}/a`);
     await send(`http://${plain}/b?c=d`);
     t.is(proxy.asked.length, 2);
@@ -103,20 +103,23 @@ for (const [name, send] of Object.entries(SENDERS))
     );
   });
 
-test.serial("a body, the URL's login and the caller's own User-Agent arrive through a tunnel", async (t) => {
-  const { body } = await http.fetch({
-    ...LIMITS,
-    method: 'PUT',
-    url: `https://ann:pw@${secure}/a?b`,
-    headers: { 'User-Agent': 'own' },
-    body: Buffer.from('data'),
-    authorityPem: authority.certificatePem,
-  });
-  t.deepEqual(JSON.parse(Buffer.from(body).toString()), { url: '/a?b', body: 'data' });
-  t.like(received[0], { 'user-agent': 'own', authorization: `Basic ${btoa('ann:pw')}` });
-});
+test.serial(
+  "a request body, the URL's credentials and the caller's User-Agent arrive through a proxy tunnel",
+  async (t) => {
+    const { body } = await http.fetch({
+      ...LIMITS,
+      method: 'PUT',
+      url: `https://ann:pw@${secure}/a?b`,
+      headers: { 'User-Agent': 'own' },
+      body: Buffer.from('data'),
+      authorityPem: authority.certificatePem,
+    });
+    t.deepEqual(JSON.parse(Buffer.from(body).toString()), { url: '/a?b', body: 'data' });
+    t.like(received[0], { 'user-agent': 'own', authorization: `Basic ${btoa('ann:pw')}` });
+  },
+);
 
-test.serial('a certificate is verified in a tunnel, by name and by authority', async (t) => {
+test.serial("the server certificate's name and authority are verified inside a proxy tunnel", async (t) => {
   await t.throwsAsync(get(`https://other.test:${securePort}/`), { code: 'HTTP_CERTIFICATE' });
   const { certificatePem: authorityPem } = await crypto.createAuthority({ commonName: 'stranger', validityDays: 1 });
   await t.throwsAsync(http.fetch({ ...LIMITS, method: 'GET', url: `https://${secure}/`, authorityPem }), {
@@ -133,15 +136,18 @@ test.serial('a node, a Service and a host in NO_PROXY are reached directly', asy
   t.deepEqual(proxy.asked, []);
 });
 
-test.serial("a user's name for a local address is refused before the proxy is asked", async (t) => {
-  const guard = { refusal: () => new Error('local') };
-  await t.throwsAsync(statusOf(`http://${plain}/`, { guard, lookup: toLoopback }), { message: 'local' });
-  await t.throwsAsync(statusOf(`https://${secure}/`, { guard, lookup: toLoopback }), { message: 'local' });
-  t.deepEqual(proxy.asked, []);
-});
+test.serial(
+  'a user-supplied host name that resolves to a local address is rejected before the proxy is contacted',
+  async (t) => {
+    const guard = { refusal: () => new Error('local') };
+    await t.throwsAsync(statusOf(`http://${plain}/`, { guard, lookup: toLoopback }), { message: 'local' });
+    await t.throwsAsync(statusOf(`https://${secure}/`, { guard, lookup: toLoopback }), { message: 'local' });
+    t.deepEqual(proxy.asked, []);
+  },
+);
 
 test.serial(
-  "a proxy's refusal names the proxy, the variable and the way around it, without the password",
+  "the error for a proxy's refusal names the proxy, the variable and the NO_PROXY workaround, but not the password",
   async (t) => {
     await t.throwsAsync(get('https://denied.test/'), {
       code: 'HTTP_UNREACHABLE',
@@ -150,7 +156,7 @@ test.serial(
   },
 );
 
-test.serial('a silent proxy ends each kind of connection at its deadline', async (t) => {
+test.serial('each kind of connection through an unresponsive proxy fails at its deadline', async (t) => {
   await t.throwsAsync(get('https://silent.test/', 100), { code: 'HTTP_TIMEOUT' });
   await t.throwsAsync(postAlert('https://silent.test/', { headers: {}, body: '', timeoutMs: 100 }), {
     message: /through the proxy .* did not answer in time/,
@@ -162,14 +168,17 @@ test.serial('a silent proxy ends each kind of connection at its deadline', async
 
 const MAIL = { from: 'a@example.com', to: 'b@example.com', subject: 'Disk full', text: 'x' };
 
-test.serial("mail goes through a tunnel, also when the server's greeting comes with the proxy's answer", async (t) => {
-  const { port, mail } = await mailServer(t);
-  await sendMail({ host: 'mail.test', port, tls: 'optional', timeoutMs: LIMITS.timeoutMs }, MAIL);
-  t.regex(await mail, /Subject: Disk full/);
-  t.deepEqual(proxy.asked, [`CONNECT mail.test:${port} as bob:p@ss`]);
-});
+test.serial(
+  "mail is sent through a proxy tunnel, even when the SMTP greeting arrives together with the proxy's response",
+  async (t) => {
+    const { port, mail } = await mailServer(t);
+    await sendMail({ host: 'mail.test', port, tls: 'optional', timeoutMs: LIMITS.timeoutMs }, MAIL);
+    t.regex(await mail, /Subject: Disk full/);
+    t.deepEqual(proxy.asked, [`CONNECT mail.test:${port} as bob:p@ss`]);
+  },
+);
 
-test.serial("mail over TLS trusts the machine's authorities, and only for the server's name", async (t) => {
+test.serial("mail over TLS trusts the machine's certificate authorities and verifies the server's name", async (t) => {
   const inner = await mailServer(t);
   const port = await portOf(
     createTlsServer({ cert, key }, (socket) => {

@@ -6,7 +6,7 @@ const proxyOf = (host: string, env: NodeJS.ProcessEnv, isPlainHttp = false): str
   machineProxyFor({ host, port: 443, isPlainHttp }, env)?.url.href;
 const HTTPS_PROXY = 'http://proxy.test:3128/';
 
-test('each variable counts in both cases of letters, and the lower case comes first', (t) => {
+test('proxy variables are read in upper and lower case, and the lower-case variable takes precedence', (t) => {
   t.is(proxyOf('a.test', { HTTPS_PROXY }), HTTPS_PROXY);
   t.is(proxyOf('a.test', { HTTPS_PROXY, https_proxy: 'lower.test:8080' }), 'http://lower.test:8080/');
   t.is(proxyOf('a.test', { HTTPS_PROXY, https_proxy: '' }), HTTPS_PROXY);
@@ -29,7 +29,7 @@ test("loopback, private addresses and the cluster's names never go through the p
   for (const host of ['172.32.0.1', '2001:db8::1', 'svc.test']) t.is(proxyOf(host, { HTTPS_PROXY }), HTTPS_PROXY, host);
 });
 
-test('a wrong value is an error that names the variable and hides the password', (t) => {
+test('an invalid proxy URL causes an error that names the variable and hides the password', (t) => {
   const env = { https_proxy: 'ftp://bob:secret@proxy.test' };
   t.throws(() => proxyOf('a.test', env), {
     code: 'HTTP_PROXY_INVALID',

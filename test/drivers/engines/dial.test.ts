@@ -1,4 +1,6 @@
-/** Connections into Pods, with and without entering a namespace: each half ends in its own time. */
+/**
+ * Tests of connections into Pods, with and without entering a network namespace. Each direction closes independently.
+ */
 import { readFileSync } from 'node:fs';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import type { ExecutionContext } from 'ava';
@@ -30,7 +32,7 @@ for (const [name, declare, dial] of [
     (port: number) => dialInside('/proc/self/ns/net', ['127.0.0.1'], port),
   ],
 ] as [string, typeof test, (port: number) => Promise<DialedConnection>][]) {
-  declare(`dial ${name}: a server that has said all still listens`, async (t) => {
+  declare(`dial ${name}: a server that has half-closed its side still receives data`, async (t) => {
     const { port, heard } = await greeter(t);
     const connection = await dial(port);
     let text = '';
@@ -41,7 +43,7 @@ for (const [name, declare, dial] of [
     t.is(await heard, 1_000_000);
   });
 
-  declare(`dial ${name}: nobody listens`, async (t) => {
+  declare(`dial ${name}: a port without a listener fails with connection refused`, async (t) => {
     const { server, port } = await greeter(t);
     await new Promise((resolve) => server.close(resolve));
     await t.throwsAsync(dial(port), { code: 'RUNTIME_DIAL', message: /connection refused$/ });
@@ -52,7 +54,7 @@ needs(
   'root',
   isRoot,
   {},
-)('dial inside a namespace: many connections, one process', async (t) => {
+)('dial inside a namespace: many connections share one helper process', async (t) => {
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.pipe(socket));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => void server.close());

@@ -1,4 +1,4 @@
-/** The reason OOMKilled from the kernel's log, where the engine has missed the kill. */
+/** Tests of deriving the reason OOMKilled from the kernel log when the engine has missed the kill. */
 import test from 'ava';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { createOomKills } from '#src/drivers/engines/oom-kills.ts';
@@ -10,7 +10,7 @@ const recordOf = (group: string, priority = 6): string =>
 const ended = (id: string, exitCode = 137) => ({ id, state: 'exited', exitCode, reason: 'Error' }) as ContainerState;
 
 for (const group of [`/docker/${VICTIM}`, `/system.slice/cri-containerd-${VICTIM}.scope`])
-  test(`a container killed in ${group.replace(VICTIM, 'ID')} is OOMKilled, also when it is asked for again`, (t) => {
+  test(`a container that the kernel killed in cgroup ${group.replace(VICTIM, 'ID')} is OOMKilled, also on later queries`, (t) => {
     const unread = [recordOf(group)];
     const withOomKill = createOomKills(() => unread.splice(0));
     const reasons = [ended(OTHER), ended(VICTIM), ended(VICTIM), ended(VICTIM, 1)].map(
@@ -19,6 +19,6 @@ for (const group of [`/docker/${VICTIM}`, `/system.slice/cri-containerd-${VICTIM
     t.deepEqual(reasons, ['Error', 'OOMKilled', 'OOMKilled', 'Error']);
   });
 
-test('a record that a program has written to the kernel log does not count', (t) => {
+test('an OOM record that a user program wrote to the kernel log is ignored', (t) => {
   t.is(createOomKills(() => [recordOf(`/docker/${VICTIM}`, 14)])(ended(VICTIM)).reason, 'Error');
 });

@@ -6,7 +6,7 @@ for (const format of [
   { headBytes: 8, stderr: 2, lengthAt: 4 },
   { headBytes: 5, stderr: 2, lengthAt: 1 },
 ]) {
-  test(`frames with heads of ${format.headBytes} bytes are read however they are cut`, async (t) => {
+  test(`output frames with ${format.headBytes}-byte headers are parsed correctly however the bytes are split into chunks`, async (t) => {
     const frame = fc.record({ isError: fc.boolean(), text: fc.uint8Array({ maxLength: 20 }) });
     const judged = fc.asyncProperty(
       fc.array(frame, { maxLength: 8 }),

@@ -1,4 +1,6 @@
-/** The sandbox image of each processor. The program for the other processor runs in qemu. */
+/**
+ * Tests of the sandbox (pause) image for each CPU architecture. The program for the other architecture runs in qemu.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';

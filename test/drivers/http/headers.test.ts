@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { headersOf } from '#src/drivers/http/headers.ts';
 import { REPEATED } from '#src/base/ports/http.ts';
 
-test('groups to stand in for keep their commas', (t) => {
+test('headersOf keeps commas inside repeated Impersonate-Group headers', (t) => {
   const groups = ['CN=admins,OU=it', 'developers'];
   const request = {
     headers: { 'impersonate-group': groups.join(', '), accept: 'a, b' },

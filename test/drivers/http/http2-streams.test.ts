@@ -1,4 +1,7 @@
-/** HTTP/2 as the driver serves it: expectations, tunnels, bodies that nobody reads, and answers without a frame for trailers. */
+/**
+ * Tests of the HTTP/2 server: Expect headers, CONNECT, unread request bodies, and responses without a frame for
+ * trailers.
+ */
 import { once } from 'node:events';
 import { connect, type ClientHttp2Session, type IncomingHttpHeaders } from 'node:http2';
 import { text } from 'node:stream/consumers';
@@ -11,7 +14,10 @@ const BODY_LIMITS = { bytesMax: 1000, timeoutMs: 60_000 };
 
 let address: string;
 let session: ClientHttp2Session | undefined;
-/** When the first test asks: in a whole run that may be minutes after all that is made before, and an idle connection ends. */
+/**
+ * Connects on first use. In a full test run that may be minutes after the setup, and an idle connection would be closed
+ * by then.
+ */
 const connected = (): ClientHttp2Session => (session ??= connect(address, { rejectUnauthorized: false }));
 let stop: () => Promise<void>;
 
@@ -44,25 +50,25 @@ async function ask(headers: Record<string, string>, body?: Buffer): Promise<{ st
   return { status: head[':status'], said: await text(stream) };
 }
 
-test('a client that waits for leave to send its body gets it', async (t) => {
+test('an HTTP/2 client that sends Expect: 100-continue gets the 100 response and can send its body', async (t) => {
   const stream = connected().request({ ':method': 'POST', ':path': '/', expect: '100-continue' });
   await once(stream, 'continue');
   stream.end('12345');
   t.is(await text(stream), 'POST 5');
 });
 
-test('other expectations are refused, and tunnels', async (t) => {
+test('the HTTP/2 server rejects other Expect values with 417 and CONNECT with 405', async (t) => {
   t.is((await ask({ ':path': '/', expect: 'a miracle' })).status, 417);
   t.is((await ask({ ':method': 'CONNECT', ':authority': 'elsewhere:80' })).status, 405);
 });
 
-test('an answer comes although nobody reads the body, and the connection goes on', async (t) => {
+test('an HTTP/2 response arrives even if the handler never reads the request body, and the connection stays usable', async (t) => {
   const body = Buffer.alloc(3_000_000);
   t.deepEqual(await ask({ ':method': 'POST', ':path': '/unread' }, body), { status: 200, said: 'not read' });
   t.deepEqual(await ask({ ':path': '/' }), { status: 200, said: 'GET 0' });
 });
 
-test('HEAD is answered, at once and later, and the connection goes on', async (t) => {
+test('an HTTP/2 HEAD request gets its response, whether immediate or delayed, and the connection stays usable', async (t) => {
   for (const path of ['/unread', '/later', '/'])
     t.deepEqual(await ask({ ':method': 'HEAD', ':path': path }), { status: 200, said: '' }, path);
   t.deepEqual(await ask({ ':path': '/' }), { status: 200, said: 'GET 0' });

@@ -1,4 +1,7 @@
-/** How long connections live: quiet streams for as long as their client answers, idle connections not for long. */
+/**
+ * Tests of connection timeouts: quiet streams stay open while their client answers pings, and idle connections are
+ * closed.
+ */
 import { once } from 'node:events';
 import { connect as connectHttp2, type ClientHttp2Session } from 'node:http2';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -10,7 +13,10 @@ import { IDLE_TIMES, type IdleTimes } from '#src/drivers/http/idle-connections.t
 
 const SHORT: IdleTimes = { idleMs: 200, pingMs: 2_000 };
 
-/** `/quiet` is answered with a head and then nothing; everything else at once. */
+/**
+ * Starts a server that answers `/quiet` with headers only and keeps the stream open. It answers all other paths
+ * immediately.
+ */
 async function served(
   t: ExecutionContext,
   times: IdleTimes,
@@ -38,7 +44,7 @@ function session(t: ExecutionContext, { port, ca }: { port: number; ca: string }
   return client;
 }
 
-test('a quiet stream of HTTP/2 outlives the time for idle connections, which end', async (t) => {
+test('a quiet HTTP/2 stream stays open past the idle timeout, while a connection without streams is closed', async (t) => {
   const server = await served(t, SHORT);
   const watching = session(t, server);
   let pings = 0;
@@ -57,7 +63,7 @@ test('a quiet stream of HTTP/2 outlives the time for idle connections, which end
   t.is((await once(stream, 'data'))[0], 'at last');
 });
 
-/** RFC 9113: a frame's length, type, flags and stream, then what it holds. */
+/** Builds an HTTP/2 frame (RFC 9113): length, type, flags and stream id, then the payload. */
 function frame(type: number, flags: number, stream: number, payload: number[] = []): Buffer {
   const head = Buffer.alloc(9);
   head.writeUIntBE(payload.length, 0, 3);
@@ -79,7 +85,7 @@ const tls = async ({ port, ca }: { port: number; ca: string }, protocol: string)
   return socket;
 };
 
-test('a client that answers no ping is gone, and its streams with it', async (t) => {
+test('an HTTP/2 client that does not answer pings is disconnected, and its streams are closed', async (t) => {
   const server = await served(t, { idleMs: 100, pingMs: 100 });
   const socket = await tls(server, 'h2');
   const closed = once(socket, 'close');
@@ -94,7 +100,7 @@ test('a client that answers no ping is gone, and its streams with it', async (t)
   t.true(server.quiet[0]?.closed);
 });
 
-test('HTTP/1.1 connections are kept for the next request as long as by kube-apiserver', async (t) => {
+test('the HTTP/1.1 keep-alive timeout is 90 seconds, as in kube-apiserver', async (t) => {
   const socket = await tls(await served(t, IDLE_TIMES), 'http/1.1');
   t.teardown(() => void socket.destroy());
   socket.write('GET / HTTP/1.1\r\nHost: x\r\n\r\n');

@@ -1,4 +1,7 @@
-/** A client that resets its connection early: whoever handles its request learns of it, and can close what was opened for it. */
+/**
+ * When a client resets its connection early, the request handler is notified and can release what it opened for the
+ * request.
+ */
 import { once } from 'node:events';
 import { connect as connectTcp } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -48,7 +51,7 @@ const accepts: Record<string, (upgrade: HttpUpgrade) => Promise<{ onClose(handle
   'raw stream': (upgrade) => Promise.resolve(upgrade.acceptRaw({})),
 };
 for (const [name, accept] of Object.entries(accepts))
-  test(`a ${name} that is accepted after its client has gone reports its close`, async (t) => {
+  test(`a ${name} that is accepted after its client disconnected still reports its close`, async (t) => {
     const asked = Promise.withResolvers<HttpUpgrade>();
     const tcp = await request(t, UPGRADE + KEY, { upgrade: asked.resolve });
     const upgrade = await asked.promise;

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { requestOf } from '#src/drivers/http/request.ts';
 
-/** A request on a connection whose handshake accepted a certificate with this end. */
+/** Builds a request whose connection was authenticated with a client certificate that expires at `validTo`. */
 function requestWith(validTo: Date): IncomingMessage {
   const certificate = { subject: { CN: 'jane' }, valid_to: validTo.toUTCString() };
   const socket = { authorized: true, remoteAddress: '127.0.0.1', getPeerCertificate: () => certificate };
@@ -18,7 +18,7 @@ function requestWith(validTo: Date): IncomingMessage {
   } as unknown as IncomingMessage;
 }
 
-test('a certificate that ends while its connection is open names nobody any more', (t) => {
+test('a client certificate that expires while its connection is open no longer authenticates requests', (t) => {
   t.is(requestOf(requestWith(new Date(Date.now() + 60_000))).client?.commonName, 'jane');
   t.is(requestOf(requestWith(new Date(Date.now() - 60_000))).client, undefined);
 });

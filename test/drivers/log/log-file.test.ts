@@ -1,4 +1,4 @@
-/** A log that bounds itself. */
+/** Tests of the log file that rotates to limit its size. */
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { createLogFile } from '#src/drivers/log/log-file.ts';
 const directory = mkdtempSync(join(tmpdir(), 'kt-log-'));
 test.after.always(() => rmSync(directory, { recursive: true }));
 
-test('a log of a hundred lines takes the room of twenty, and the newest are there', (t) => {
+test('a log file stays within its size limit by rotating, and keeps the newest lines', (t) => {
   const path = join(directory, 'n1.log');
   const write = createLogFile(path, 100);
   for (let i = 100; i < 200; i += 1) write(`line ${i}\n`);
@@ -19,7 +19,7 @@ test('a log of a hundred lines takes the room of twenty, and the newest are ther
   t.true((old + now).endsWith('line 198\nline 199\n'));
 });
 
-test('what another wrote into the same file stays in order; a log from before the bound keeps its end', (t) => {
+test('a log file that is already oversized is cut to its end, and lines from another writer stay in order', (t) => {
   const path = join(directory, 'n2.log');
   writeFileSync(path, `${'old\n'.repeat(1000)}newest\n`);
   const write = createLogFile(path, 100);

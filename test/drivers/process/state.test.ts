@@ -1,4 +1,4 @@
-/** What the process runtime says of a container whose shim ends while it looks. */
+/** Tests of the container state that the process runtime reports when a shim exits during inspection or is lost. */
 import { spawn } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -9,7 +9,7 @@ import { writeJson } from '#src/drivers/system/json-files.ts';
 import { bootId, startTimeOf } from '#src/drivers/system/process-identity.ts';
 import { containerState } from '#src/drivers/process/state.ts';
 
-test('an exit that is written while somebody looks is not taken for a lost one', (t) => {
+test('an exit status that is written during inspection is reported, not mistaken for a lost container', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-state-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const files = runtimeFiles(directory);
@@ -35,7 +35,7 @@ test('an exit that is written while somebody looks is not taken for a lost one',
   t.like(state, { state: 'exited', exitCode: 0, reason: 'Completed' });
 });
 
-test('a container that was lost with its machine has ended once, and not at each start of its node', async (t) => {
+test('a container lost in a machine reboot keeps the same exit state, rather than exiting again at each node start', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-state-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const files = runtimeFiles(directory);

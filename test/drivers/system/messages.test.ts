@@ -1,4 +1,7 @@
-/** Messages of gRPC in our short notation. Bytes as in protobuf.dev/programming-guides/encoding. */
+/**
+ * Tests of gRPC messages defined in the project's short notation. The expected bytes follow
+ * protobuf.dev/programming-guides/encoding.
+ */
 import test from 'ava';
 import { servicesOf } from '#src/drivers/system/messages.ts';
 
@@ -13,11 +16,11 @@ const sent = (content: object): string => call.requestSerialize(content).toStrin
 const heard = (hex: string): object => call.requestDeserialize(Buffer.from(hex, 'hex'));
 const NOTHING = { text: '', count: 0, isOn: false, inner: null, texts: [], numbers: [], labels: {} };
 
-test('a call has its path, and an answer in parts where it says so', (t) => {
+test('a gRPC method definition has the right path, and a response stream where the notation declares one', (t) => {
   t.like(call, { path: '/a.v1.Store/Put', requestStream: false, responseStream: true });
 });
 
-test('what is sent comes back', (t) => {
+test('a protobuf message decodes to what was encoded, and integers have the standard encoding', (t) => {
   const content = {
     text: 'ü',
     count: -1,
@@ -32,22 +35,22 @@ test('what is sent comes back', (t) => {
   t.is(sent({ count: -2 }), `10fe${'ff'.repeat(8)}01`, 'ten bytes, in two’s complement');
 });
 
-test('what is missing has its usual value; fields of later releases are passed over', (t) => {
+test('missing protobuf fields get their default values, and unknown fields are skipped', (t) => {
   t.deepEqual(heard(''), NOTHING);
   t.deepEqual(heard('78019a0600'), NOTHING);
 });
 
-test('numbers of a list come with a tag each, or one after the other', (t) => {
+test('repeated protobuf numbers are decoded in both packed and unpacked form', (t) => {
   t.deepEqual(heard('3203038e02'), { ...NOTHING, numbers: [3, 270] });
   t.deepEqual(heard('3003308e02'), { ...NOTHING, numbers: [3, 270] });
 });
 
-test('a label may have any name', (t) => {
+test('a protobuf map can have any key, including __proto__', (t) => {
   const { labels } = heard(sent({ labels: JSON.parse('{"__proto__":"x"}') as object })) as { labels: object };
   t.deepEqual(Object.entries(labels), [['__proto__', 'x']]);
 });
 
-test('a number without a sign is never negative', (t) => {
+test('an unsigned protobuf integer never decodes as negative', (t) => {
   const most = Buffer.from(`08${'ff'.repeat(9)}01`, 'hex');
   t.deepEqual(store['a.v1.Store']!['Measure']!.responseDeserialize(most), { bytes: 2 ** 64 });
 });

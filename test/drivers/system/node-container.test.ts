@@ -1,11 +1,11 @@
-/** Paths of the engine's machine, seen from the nodes' container. */
+/** Tests of resolving paths of the engine's machine from inside the container that runs the nodes. */
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { resolveBelow } from '#src/drivers/system/node-container.ts';
 
-test("links in a hostPath are followed within the engine's root, and a loop is an error", (t) => {
+test("symbolic links in a hostPath are resolved within the engine's root, and a link loop is an error", (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kt-root-'));
   t.teardown(() => rmSync(root, { recursive: true }));
   mkdirSync(join(root, 'var'));

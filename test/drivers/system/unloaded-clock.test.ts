@@ -6,7 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
 
-/** Starts a shell, all on one processor. Resolves with its pid and the first line that it prints. */
+/**
+ * Starts a shell that is pinned to one CPU with its children. Resolves with its pid and the first line that it prints.
+ */
 async function shell(t: ExecutionContext, script: string): Promise<{ pid: number; line: string }> {
   const processor = /Cpus_allowed_list:\s*(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0';
   const child = spawn('taskset', ['-c', processor, 'sh', '-c', script], { detached: true });
@@ -19,7 +21,7 @@ function cpuMsOf(pid: string): number {
   return 10 * (Number(fields[13]) + Number(fields[14]));
 }
 
-test('a child that shares its processor is charged only for the time that it gets', async (t) => {
+test('UnloadedClock counts only the CPU time that a child process gets on a contended CPU', async (t) => {
   await shell(t, 'for i in 1 2 3; do (while :; do :; done) & done; echo; wait');
   const { pid, line: child } = await shell(t, '(while :; do :; done) & echo $!; wait');
   const clock = new UnloadedClock(() => [pid], 100);
@@ -27,7 +29,7 @@ test('a child that shares its processor is charged only for the time that it get
   t.true(clock.read() <= cpuMsOf(child) + cpuMsOf(String(pid)));
 });
 
-test('time passes for a process that sleeps', async (t) => {
+test('UnloadedClock advances while the process sleeps', async (t) => {
   const { pid } = await shell(t, 'echo; exec sleep 600');
   const clock = new UnloadedClock(() => [pid], 100);
   while (clock.read() < 200) await sleep(20);

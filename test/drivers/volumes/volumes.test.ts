@@ -1,4 +1,4 @@
-/** The calls for volumes that all engines share, on the real file system. */
+/** Tests of the volume operations that all engines share, on the real file system. */
 import { execFileSync } from 'node:child_process';
 import { linkSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,7 +17,7 @@ function open(t: ExecutionContext) {
   return { root, files, volumes: commonVolumeCalls(files) };
 }
 
-test('a Pod without volumes has its folder and its note until it is removed', async (t) => {
+test('a Pod without volumes keeps its folder and its saved note until the Pod is removed', async (t) => {
   const { root, files, volumes } = open(t);
   await volumes.makePodFolder({ podUid: 'u-1', isStatic: false });
   await volumes.makePodFolder({ podUid: 'u-2', isStatic: true });
@@ -30,7 +30,7 @@ test('a Pod without volumes has its folder and its note until it is removed', as
   t.deepEqual([readdirSync(join(root, 'pods')), await files.owners()], [[], []]);
 });
 
-test('a file with several hard links counts once in an emptyDir', async (t) => {
+test('emptyDir usage counts a file with several hard links only once', async (t) => {
   const { files, volumes } = open(t);
   const { hostPath } = files.emptyDir(volume);
   writeFileSync(join(hostPath, 'a'), Buffer.alloc(100_000, 1));
@@ -56,7 +56,7 @@ test('a file of a volume is read only if it is a small regular file inside the v
 });
 
 needs('root', process.getuid?.() === 0)(
-  'fsGroup reaches all files of a local volume, or with OnRootMismatch none the second time',
+  'fsGroup is applied to all files of a local volume, but OnRootMismatch skips them once the root matches',
   async (t) => {
     const { root: path, volumes } = open(t);
     const file = join(path, 'file');
