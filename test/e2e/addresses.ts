@@ -1,4 +1,4 @@
-/** What a Pod is told of its node leads to that node, and to no other one of the machine. */
+/** Checks that the node address given to a Pod leads to that node, and not to another node on the same machine. */
 import type { ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice } from '#src/api/objects/service.ts';

@@ -1,4 +1,4 @@
-/** A node process that dies takes nothing with it: containers keep their pid and their connections. */
+/** Checks that containers keep their pid and their connections when the node process dies. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { endsWithoutItsNode, keep, killNode, podOf } from './keeper.ts';
 
 const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
 
-/** A client in the lab's namespace that keeps one connection open and says 'alive N' for each answer on it. */
+/** A client in the lab's namespace that keeps one connection open and prints 'alive N' for each response on it. */
 const CLIENT = `
 const http = require('node:http');
 const agent = new http.Agent({ keepAlive: true, maxSockets: 1 });
@@ -37,7 +37,7 @@ ask(1);`;
 
 interface OpenConnection {
   count: () => number;
-  /** What was said last. */
+  /** Returns the client's latest output. */
   last: () => string;
   close: () => void;
 }
@@ -59,7 +59,7 @@ async function openConnection(lab: Lab, url: string): Promise<OpenConnection> {
   };
 }
 
-/** `kontiki up` as from a terminal, and what it has said. */
+/** Runs `kontiki up` in the foreground as from a terminal, and collects its output. */
 function foreground(lab: Lab): { child: ChildProcess; said: () => string } {
   const inside = [`--net=/run/netns/${lab.id}`, process.execPath, join(PROJECT, 'src/main.ts')];
   const args = [...inside, 'up', '--data', lab.data, '--runtime', 'process', '--nodes', '2'];
@@ -73,7 +73,7 @@ function foreground(lab: Lab): { child: ChildProcess; said: () => string } {
   return { child, said: () => text };
 }
 
-/** The container keeps its id and an open connection, while its node is dead and after it is back. */
+/** Checks that the container keeps its id and an open connection while its node is dead and after the node restarts. */
 async function outlivesItsNode(t: ExecutionContext, lab: Lab): Promise<void> {
   const before = await podOf(lab);
   const node = before.spec?.nodeName ?? '';
@@ -105,7 +105,7 @@ async function outlivesItsNode(t: ExecutionContext, lab: Lab): Promise<void> {
 }
 
 needs('root, network namespaces and kubectl', canRun, { serial: true })(
-  'Ctrl-C while it starts leaves no node behind; after kill -9 of a node the process keeps its pid and an open connection; Ctrl-C stops all nodes and their containers',
+  'Ctrl-C during or after kontiki up stops all nodes and containers; kill -9 of a node leaves its container and connection intact',
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process', nodes: 2 });
@@ -118,7 +118,7 @@ needs('root, network namespaces and kubectl', canRun, { serial: true })(
       t.is((await lab.kontiki('status')).code, 1);
       t.is((await lab.exec('pgrep', '-f', `main.ts server --config ${lab.data}`)).stdout.trim(), '');
 
-      // Nothing is in the way of the next start, which is a first one.
+      // Nothing is left that would block the next start, which is again a first start.
       const { child, said } = foreground(lab);
       await eventually('the cluster is up', 60_000, async () =>
         said().includes('Ctrl-C stops all nodes and their containers'),
@@ -131,11 +131,12 @@ needs('root, network namespaces and kubectl', canRun, { serial: true })(
       const exited = once(child, 'exit');
       const ask = (): Promise<Output> => lab.exec('curl', '-s', '-m', '1', `http://${ip}:8080/`);
       await eventually('the containers end first', 20_000, async () => (await ask()).code !== 0);
-      // People press it again while the nodes are ending.
+      // Users press Ctrl-C again while the nodes are stopping.
       child.kill('SIGINT');
       const [code] = (await exited) as [number | null];
       t.regex(said(), /stopped n1 n2/);
-      // Node gives up its handlers just before it ends: a signal at that moment ends it, and then there is no code.
+      // Node.js removes its signal handlers just before it exits. A signal at that moment kills it, and there is no
+      // exit code.
       t.true(code === 0 || code === null, `${code}: ${said()}`);
       t.not((await ask()).code, 0, 'no container is left');
       t.is((await lab.kontiki('status')).code, 1, 'without a leader status is not 0');
@@ -145,7 +146,7 @@ needs('root, network namespaces and kubectl', canRun, { serial: true })(
   },
 );
 
-// Of containers in Docker machines.test.ts says the same in each test run.
+// In a normal test run, machines.test.ts checks the same for Docker containers.
 if (isLong)
   needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngine(), { serial: true })(
     'kill -9 of a node: the Docker container keeps its id and an open connection',

@@ -7,7 +7,7 @@ import { background, eventually, type Lab, type LabOptions } from '#test/support
 import { layoutOf } from '#src/cli/local/layout.ts';
 import { runningPid } from '#src/cli/local/processes.ts';
 
-/** Not by PATH, where a package of npm has a program of this name. */
+/** The program is not looked up through PATH, where an npm package has a program of the same name. */
 const NFT = findProgram('nft') ?? 'nft';
 
 type Repair = () => Promise<unknown>;
@@ -16,7 +16,7 @@ export interface Machine {
   lab: Lab;
   /** The data directory of the node. */
   data: string;
-  /** A shell command in the namespaces of the node. Rejects when it fails. */
+  /** Runs a shell command in the node's namespaces. Rejects if the command fails. */
   sh: (command: string) => Promise<string>;
   engine: EngineRelay;
 }
@@ -26,23 +26,23 @@ export interface Breakage {
   lab?: Partial<LabOptions>;
   /** Runs before the node starts. */
   prepare?(machine: Machine): Promise<unknown>;
-  /** It is broken before the node starts; otherwise while the node serves the example. */
+  /** If set, the machine is broken before the node starts. Otherwise it is broken while the node serves the example. */
   isEarly?: true;
-  /** Breaks the machine, and returns what repairs it. */
+  /** Breaks the machine, and returns a function that repairs it. */
   apply(machine: Machine): Promise<Repair>;
-  /** What every view must say; absent: the node has no problem. */
+  /** The cause that every diagnostic command must report. If absent, the node must report no problem. */
   cause?: RegExp;
-  /** The example's Service answers all the same. */
+  /** If set, the example's Service must still respond. */
   serves?: true;
-  /** The problem outlasts the test. */
+  /** If set, the problem remains until the end of the test. */
   stays?: true;
   /** The node must get no new Pods. */
   blocks?: true;
-  /** `why svc/hello` and `net why` must name it, too. */
+  /** If set, `why svc/hello` and `net why` must also name the cause. */
   concernsServices?: true;
 }
 
-/** From now on the script runs in place of the program, which it finds as `$real`. */
+/** Replaces a program with a script, which can call the original as `$real`. */
 async function replace({ lab, sh }: Machine, name: string, script: string): Promise<Repair> {
   const path = realpathSync(findProgram(name) ?? name);
   const folder = join(dirname(lab.data), `real-${name}`);
@@ -56,7 +56,7 @@ async function replace({ lab, sh }: Machine, name: string, script: string): Prom
 const failing = (machine: Machine, name: string): Promise<Repair> =>
   replace(machine, name, `echo "${name} is out of order" >&2; exit 1`);
 
-/** An nft that refuses every transaction with this text, as a kernel without the feature does. */
+/** Replaces nft with one that rejects every transaction containing `text`, as a kernel without the feature does. */
 const refusing = (machine: Machine, text: string): Promise<Repair> =>
   replace(
     machine,
@@ -67,7 +67,7 @@ const refusing = (machine: Machine, text: string): Promise<Repair> =>
      $real "$@" <<<"$rules"`,
   );
 
-/** Resolves when a program of the lab has the port. */
+/** Occupies a port with a process in the lab. Resolves once the process is listening. */
 async function occupy(lab: Lab, listen: string): Promise<Repair> {
   const holder = background(lab, process.execPath, '-e', listen.replace('READY', "() => console.log('ready')"));
   await eventually('the port is taken', 10_000, () => Promise.resolve(holder.output().includes('ready')));
@@ -82,7 +82,7 @@ const childOf = ({ lab }: Machine, command: string): Promise<number> =>
     return Promise.resolve(found === undefined ? undefined : Number(found));
   });
 
-/** Mounts over the folder of telemetry, and has its process start there. */
+/** Mounts a file system over the telemetry folder, and restarts the telemetry process on it. */
 async function coverTelemetry(machine: Machine, mount: string): Promise<string> {
   const pid = await childOf(machine, 'telemetry');
   const folder = join(machine.data, 'telemetry');
@@ -337,12 +337,12 @@ export const BREAKAGES: Breakage[] = [
 ];
 
 export interface EngineRelay {
-  /** Passes nothing on until the returned function is called. */
+  /** Stops forwarding until the returned function is called. */
   freeze(): Repair;
   close(): void;
 }
 
-/** Stands between one node and the engine that all tests share. */
+/** Starts a relay between one node and the Docker engine that all tests share. */
 export function relayEngine(path: string): EngineRelay {
   const target = (process.env['DOCKER_HOST'] ?? 'unix:///var/run/docker.sock').replace('unix://', '');
   const sockets = new Set<Socket>();

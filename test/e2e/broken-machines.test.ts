@@ -1,6 +1,7 @@
 /**
- * A node on a machine that is broken in one way: the feature works all the same, or every view names the cause, and the problem
- * ends with the repair. That this takes less than a minute is shown in virtual time (test/node/health/health.test.ts).
+ * Tests a node on a machine that is broken in one way. Either the feature still works, or every diagnostic command
+ * names the cause and the problem clears after the repair. test/node/health/health.test.ts shows in virtual time that
+ * this takes less than a minute.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,7 +19,7 @@ import { PREFIX } from '#test/support/reap.ts';
 import { takeTurn } from '#test/support/turn.ts';
 import { BREAKAGES, relayEngine, type Breakage, type Machine } from './breakages.ts';
 
-/** The machines mostly wait, so they share one turn. */
+/** The number of machines that run at once. They mostly wait, so they share one test slot (`takeTurn`). */
 const AT_ONCE = 7;
 const MINUTE_MS = 60_000;
 const canRun = canMakeNetns() && kubectlPath !== undefined && hasEngine();
@@ -45,7 +46,7 @@ async function play(t: ExecutionContext, breakage: Breakage): Promise<void> {
     times: { nodeGraceMs: 40_000 },
     ...breakage.lab,
   });
-  // It holds the mount namespace of the machine, and ends with this process.
+  // This child process keeps the machine's mount namespace alive, and exits with the test process.
   const holder = spawn('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', 'echo; read _']);
   const inside = ['nsenter', `--mount=/proc/${holder.pid}/ns/mnt`] as const;
   const sh = async (command: string): Promise<string> => {
@@ -73,7 +74,7 @@ async function play(t: ExecutionContext, breakage: Breakage): Promise<void> {
     await lab.kubectl('expose', 'deploy/hello', '--port=80', '--target-port=8080');
     await served(machine);
     const repair = early ?? (await breakage.apply(machine));
-    // A change of the rules brings the next self-test forward.
+    // Changing the Service rules triggers the next self-test early.
     await lab.kubectl('create', 'service', 'clusterip', 'first-change', '--tcp=80');
     if (cause !== undefined) {
       await until('the problem is listed', (text) => cause.test(text));
@@ -138,7 +139,8 @@ async function namedEverywhere({ lab }: Machine, { concernsServices }: Breakage,
       if (pattern.test(stdout + stderr)) return true;
       throw new Error(stdout + stderr);
     });
-  // Some problems expire within a minute, which one view after the other could miss on a busy machine.
+  // The commands run in parallel, because some problems expire within a minute and sequential commands could miss them
+  // on a busy machine.
   await Promise.all([
     ...views.map((view) => says(cause, view)),
     says(/^kontiki_problem\{part="[^"]+"\} [1-9]/m, ['kubectl', 'get', '--raw', '/metrics']),

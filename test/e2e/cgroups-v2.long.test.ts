@@ -1,4 +1,7 @@
-/** Limits and metrics on cgroups v2, whichever version this machine has: a node and its engine run in a second kernel. */
+/**
+ * Tests limits and metrics on cgroups v2, whichever version this machine has. A node and its engine run in a second
+ * (User-mode Linux) kernel.
+ */
 import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,7 +19,7 @@ const MIB = 1024 * 1024;
 const canRun = hasSecondKernel() && hasDockerd() && kubectlPath !== undefined;
 const each = needs('root, user-mode-linux, busybox-static, dockerd, containerd and kubectl', canRun, { serial: true });
 
-/** The image localhost/box:1, of busybox. To build kontiki/demo would take minutes in this kernel. */
+/** Builds the busybox image localhost/box:1. Building kontiki/demo would take minutes in this kernel. */
 async function boxImage(): Promise<Buffer> {
   const file = (path: string, content: Buffer): TarEntry => ({ path, type: 'file', content, mode: 0o755 });
   const links = ['sh', 'dd', 'sleep', 'grep'].map((name): TarEntry => ({

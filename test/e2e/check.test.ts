@@ -1,4 +1,4 @@
-/** `kontiki check` on a real cluster: it passes, it finds what was broken on purpose, and it leaves nothing behind. */
+/** Tests `kontiki check` on a real cluster: it passes, detects deliberate breakage, and leaves nothing behind. */
 import type { ExecutionContext } from 'ava';
 import { reportText, type Report } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
@@ -9,7 +9,7 @@ import { needs } from '#test/support/needs.ts';
 const nft = findProgram('nft');
 const canRun = canMakeNetns() && kubectlPath !== undefined && nft !== undefined && missingHere() === undefined;
 
-/** A class that retains its volumes, and one with a volume of the user's that no check may take. */
+/** One StorageClass that retains its volumes, and one with a user's volume that no check may claim. */
 const CLASSES = `
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
@@ -24,7 +24,7 @@ metadata: { name: mine }
 spec: { storageClassName: local-path, accessModes: [ReadWriteOnce], capacity: { storage: 1Gi }, hostPath: { path: /nowhere } }
 `;
 
-/** Every NetworkPolicy then allows everything, as if none were enforced. */
+/** With this admission policy every NetworkPolicy allows everything, as if none were enforced. */
 const OPEN_POLICIES = `
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -84,7 +84,8 @@ async function fails(t: ExecutionContext, lab: Lab, seconds: number): Promise<vo
   const table = `table ip firewall { chain forward { type filter hook forward priority -10; ${rule}; }; }\n`;
   t.is((await lab.execWith(table, nft ?? '', '-f', '-')).code, 0);
   t.is((await lab.apply(OPEN_POLICIES)).code, 0);
-  // The machine may be busy: as long as the first run took, with its volumes, is enough for what still works.
+  // The machine may be busy, so the timeout is based on the first run, which included volumes. That is enough for the
+  // checks that still pass.
   const report = await check(lab, Math.ceil(1.5 * seconds) + 2);
   const text = reportText(report);
   t.is(report.code, 1, text);
@@ -94,7 +95,10 @@ async function fails(t: ExecutionContext, lab: Lab, seconds: number): Promise<vo
   t.regex(text, /^✘ policy failed on n1 n2: a port that the NetworkPolicy forbids accepts connections$/m);
 }
 
-/** The firewall is still there, so that these checks cannot end before their signal. */
+/**
+ * Interrupts `kontiki check` with signals. The firewall is still in place, so the checks cannot finish before the
+ * signal arrives.
+ */
 async function isInterrupted(t: ExecutionContext, lab: Lab): Promise<void> {
   const start = () => background(lab, process.execPath, MAIN, 'check', '--timeout', '300', '--data', lab.data);
   const namespaces = async (): Promise<string[]> => (await objectsOf(lab)).match(/kontiki-check-\w+/g) ?? [];
@@ -111,7 +115,7 @@ async function isInterrupted(t: ExecutionContext, lab: Lab): Promise<void> {
 }
 
 needs('root, network namespaces, nft, FUSE, loop devices and kubectl', canRun, { serial: true })(
-  'check passes on a sound cluster, names what is broken, and cleans up after a signal',
+  'kontiki check passes on a healthy cluster, names what is broken, and cleans up after a signal',
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process', nodes: 2 });

@@ -45,7 +45,7 @@ const VOLUMES = 'for volume in $KONTIKI_VOLUME_DATA $KONTIKI_VOLUME_FILES; do cd
 const WRITE = `${VOLUMES}; for i in 1 2 3 4; do head -c 6000000 /dev/urandom > file-$i; chown 1000:$i file-$i; done; sync -f .; done`;
 const READ = `${VOLUMES}; stat -c '%n %u:%g %a' file-*; sha256sum file-*; done`;
 
-/** The commands of the section, as lists of words without `kontiki`. */
+/** Returns the commands of the manual's section as argument lists, without `kontiki`. */
 function documented(): string[][] {
   const page = readFileSync(join(PROJECT, 'docs/repair.md'), 'utf8');
   const section = /^## All machines are lost$(.*?)^## /ms.exec(page)?.[1] ?? '';
@@ -89,7 +89,10 @@ const flagsOf = (name: string, port: number): string[] => [
   'process',
 ];
 
-/** Two machines with a shop and a backup, which are then lost. Returns the list of the shop's files. */
+/**
+ * Sets up two machines with a shop application and a backup, then destroys the machines. Returns the list of the shop's
+ * files.
+ */
 async function loseCluster(lab: Lab): Promise<string> {
   const data = ['--data', pathIn(lab, 'a')];
   await run(lab, 'up', ...data, '--host', '127.0.0.1', ...flagsOf('a', 6443));
@@ -119,7 +122,7 @@ async function loseCluster(lab: Lab): Promise<string> {
 }
 
 needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined && canMakeNetns(), { serial: true })(
-  'after the loss of all machines one command brings back every file, also when it is interrupted and a volume fails',
+  'after all machines are lost, kontiki restore brings back every file, even if it is interrupted and a volume fails',
   async (t) => {
     t.timeout(900_000);
     const lab = await createQuickLab({ runtime: 'process' });
@@ -147,12 +150,13 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       const keyless = await lab.tool(...restore.toSpliced(restore.indexOf('--key'), 2));
       t.regex(keyless.stderr, /is encrypted; --key names/);
 
-      // As an interruption while the directory is built leaves it.
+      // Simulate a restore that was interrupted while it built the data directory.
       mkdirSync(pathIn(lab, 'a/consensus'), { recursive: true });
       t.regex((await lab.tool(...restore)).stderr, /is not empty, and a restore never overwrites a node/);
       await lab.exec('touch', pathIn(lab, 'a/restored-from'));
 
-      // A pack of each volume is missing, so both stay partly filled. The first run is interrupted, and so is its node.
+      // One backup pack of each volume is missing, so both volumes are only partly restored. The first run and its node
+      // are then interrupted.
       const packs = readdirSync(pathIn(lab, 'backups'), { recursive: true, encoding: 'utf8' }).filter((name) =>
         name.endsWith('-2.pack'),
       );

@@ -1,4 +1,4 @@
-/** The settings of the whole cluster as a user finds them: explained, refused, and followed. */
+/** Checks that the cluster-wide Settings object is explained, validated and applied, from a user's point of view. */
 import type { ExecutionContext } from 'ava';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';

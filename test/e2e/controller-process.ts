@@ -1,6 +1,6 @@
 /**
- * A server whose controllers run in a process beside it: kubectl sees no difference, also when that process dies. The server is a
- * cluster of its own, in the network of the shared one.
+ * Tests a server whose controllers run in a child process. kubectl sees no difference, even when that process dies. The
+ * server forms a separate cluster in the network of the shared test cluster.
  */
 import type { ExecutionContext } from 'ava';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -52,7 +52,7 @@ export async function controllerProcess(t: ExecutionContext, lab: Lab): Promise<
     const { problems } = await get<{ problems: { part: string; cause: string }[] }>('/cluster/v1/status');
     t.regex(problems.find(({ part }) => part === 'controller-process')?.cause ?? '', /SIGKILL/);
   } finally {
-    // Its Pods would go on without it.
+    // Without `down`, the server's Pods would keep running.
     await lab.tool('down', '--data', data);
   }
 }
@@ -67,6 +67,6 @@ function commandOf(pid: number): string {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8');
   } catch {
-    return ''; // It has ended meanwhile.
+    return ''; // The process has exited in the meantime.
   }
 }

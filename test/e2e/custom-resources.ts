@@ -1,4 +1,7 @@
-/** A definition made on one node is served by the others, to the stock kubectl, with real processes. */
+/**
+ * Checks with real processes and the stock kubectl that a CustomResourceDefinition created on one node is served by the
+ * others.
+ */
 import type { ExecutionContext } from 'ava';
 import { eventually, type Lab } from '#test/support/lab.ts';
 
@@ -29,7 +32,8 @@ const WIDGET = '{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"name
 export async function customResources(t: ExecutionContext, lab: Lab): Promise<void> {
   t.regex((await lab.apply(DEFINITION)).stdout, /customresourcedefinition\S* created/);
   const path = '/apis/example.com/v1/namespaces/default/widgets';
-  // At once, on every node: a refusal is given only after a quorum has confirmed it.
+  // Every node serves the resource immediately, because a node rejects an unknown resource only after a quorum read
+  // confirms that.
   for (const node of ['n1', 'n2', 'n3']) {
     const listed = await lab.kubectlAt(node, 'get', '--raw', path);
     t.regex(listed.stdout, /"kind":"WidgetList"/, listed.stderr);

@@ -1,4 +1,4 @@
-/** The tour's core in every degree of privilege (every degree of privilege works); root with everything is tour.test.ts. */
+/** Runs the core of the README tour at each reduced privilege level. tour.test.ts covers root with all tools. */
 import { readFileSync, readdirSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
 import type { Report } from '#src/cli/check/results.ts';
@@ -22,17 +22,17 @@ interface Degree {
   lab: LabOptions;
   /** Further flags of `up`. */
   flags?: string[];
-  /** Where Pods get their addresses. */
+  /** The pattern that Pod IPs must match. */
   podIp: RegExp;
-  /** Where Pods are told that their node is. */
+  /** The pattern that the node IP given to Pods must match. */
   nodeIp: RegExp;
-  /** The Service's port as announced. */
+  /** The port announced for the Service. */
   servicePort: number;
-  /** What the node's condition has to say. */
+  /** The limitation that the node's condition must report. */
   limit: RegExp;
-  /** The lines of `up` about self-tests, without their prefix. */
+  /** The self-test lines that `up` must print, without their prefix. */
   selfTests: RegExp;
-  /** The tests of `kontiki check` that such a node cannot do. */
+  /** The tests of `kontiki check` that such a node cannot run. */
   notMeasured: string[];
 }
 
@@ -44,12 +44,12 @@ function processesOf(lab: Lab): string[] {
         /^\d+$/.test(entry) && readFileSync(`/proc/${entry}/environ`, 'latin1').includes(`KONTIKI_LAB=${lab.id}\0`)
       );
     } catch {
-      return false; // Ended meanwhile.
+      return false; // The process has exited in the meantime.
     }
   });
 }
 
-/** The cluster goes on, and no container is started again. */
+/** Kills the leader, and checks that the cluster keeps working and no container restarts. */
 async function loseLeader(t: ExecutionContext, lab: Lab, answers: () => Promise<boolean>): Promise<void> {
   t.is((await lab.kontiki('kill-leader')).code, 0);
   await eventually('kubectl works again', 10_000, async () => (await lab.kubectl('get', 'pods')).code === 0);
@@ -124,10 +124,10 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
 }
 
 needs('root (to become nobody), network namespaces and kubectl', canRun, { serial: true })(
-  'neither root nor an engine: loopback addresses, a userspace proxy, an announced high port',
+  'without root or an engine, the tour works with loopback addresses, a userspace proxy and an announced high port',
   (t) =>
     core(t, {
-      // Long runs lose a leader here, too; test/dashboard/pages.test.ts does that to such nodes in each run.
+      // Only long runs kill a leader here. test/dashboard/pages.test.ts does that to unprivileged nodes in every run.
       lab: { runtime: 'process', nodes: isLong ? 3 : 1, user: 'nobody' },
       podIp: /^127\./,
       nodeIp: /^127\.\d+\.\d+\.1$/,
@@ -140,7 +140,7 @@ needs('root (to become nobody), network namespaces and kubectl', canRun, { seria
 );
 
 needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') !== undefined, { serial: true })(
-  'root without nft: loopback addresses and the real port',
+  "as root without nft, the tour works with loopback addresses and the Service's real port",
   (t) =>
     core(t, {
       lab: { runtime: 'process', nodes: 1, hide: [findProgram('nft') ?? ''] },
@@ -155,7 +155,7 @@ needs('root, network namespaces, nft and kubectl', canRun && findProgram('nft') 
 );
 
 needs('root, network namespaces, kubectl and a Docker engine', canRun && hasEngine(), { serial: true })(
-  'Docker without root: a bridge network and a userspace proxy',
+  'with Docker but without root, the tour works with a bridge network and a userspace proxy',
   (t) =>
     core(t, {
       lab: { runtime: 'docker', nodes: 1, user: 'nobody', hostNetwork: true },

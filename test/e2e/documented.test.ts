@@ -1,6 +1,6 @@
 /**
- * The lines of README.md, docs/operations.md, docs/first-week.md and docs/developers/simulator.md, as a newcomer types them one after the other in a fresh
- * clone. What is not run here is in NOT_RUN, with the reason.
+ * Runs the commands of README.md, docs/operations.md, docs/first-week.md and docs/developers/simulator.md in order in a
+ * fresh clone, as a newcomer would. NOT_RUN lists the skipped commands with the reason.
  */
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -40,15 +40,15 @@ const NOT_RUN: [RegExp, string][] = [
   [/^kontiki restore /, 'needs a scheduled backup, as test/e2e/restored.ts has one'],
   [/soak\.ts|^npm run test:long/, 'take hours'],
 ];
-/** Until Ctrl-C, or in the background. */
+/** Matches commands that run until Ctrl-C or in the background. */
 const FOR_EVER = / -w\b| &$/;
 const FOR_EVER_SECONDS = 2;
-/** Exit code 1 says that the planted mistake was found. */
+/** Matches commands for which exit code 1 means that the planted bug was found. */
 const FINDS = /^kontiki sim .*(--mutation|--faults)/;
 
-/** Commands in fenced blocks, without their comments and what they print. */
+/** Returns the commands in a page's fenced blocks, without comments and output. */
 function linesOf(page: string): string[] {
-  // Those with a language are files.
+  // Blocks with a language tag are file contents, not commands.
   const blocks = [...readFileSync(join(PROJECT, page), 'utf8').matchAll(/^```(\w*)\n(.*?)^```$/gms)];
   return blocks
     .flatMap(([, language, text = '']) => (language === '' ? text.split('\n') : []))
@@ -60,8 +60,8 @@ function linesOf(page: string): string[] {
 const canRun = isRoot && canMakeNetns() && kubectlPath !== undefined;
 
 /**
- * A clone of what is committed, with the packages that are installed here, and with the program, which would be joined and compiled anew
- * in another place: a third of this test. CI itself begins in a fresh clone.
+ * Clones the committed sources, and reuses the packages and the compiled program of this checkout. Bundling and
+ * compiling the program again would take a third of this test's time. CI itself starts from a fresh clone.
  */
 async function cloneInto(lab: Lab, clone: string): Promise<void> {
   const { code, stderr } = await lab.exec('git', 'clone', '-q', PROJECT, clone);
@@ -80,7 +80,7 @@ interface Place {
 
 async function type(t: ExecutionContext, { lab, clone, kubeconfig }: Place, line: string): Promise<void> {
   if (NOT_RUN.some(([lines]) => lines.test(line))) return;
-  // npm itself costs a second a line; that the script is there is seen once.
+  // Bypass npm, which costs a second per command. The npm script itself is tested once.
   const command = line
     .replace(/^kontiki check\b/, '$& --timeout 300')
     .replace(/^kontiki /, `${process.execPath} src/main.ts `)
@@ -94,14 +94,15 @@ async function type(t: ExecutionContext, { lab, clone, kubeconfig }: Place, line
     return isFine ? undefined : `exit code ${code}\n${stdout.slice(-2000)}${stderr.slice(-2000)}`;
   };
   let wrong = await run();
-  // People look again when something is only just starting; a second kontiki might do something else.
+  // Retry kubectl and curl, as a user would while something is starting. A kontiki command is not retried, because a
+  // second run might do something else.
   if (wrong !== undefined && /^(kubectl|curl)/.test(line))
     await eventually(line, 30_000, async () => (wrong = await run()) === undefined).catch(() => undefined);
   if (wrong !== undefined) t.fail(`${line}: ${wrong}`);
 }
 
 needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
-  'what the pages tell to type works in a fresh clone',
+  'the commands in the README and the manual work in a fresh clone',
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process' });
@@ -119,8 +120,9 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
       );
 
       await severalMachines(t, place);
-      // In each run test/lab/sim/command.test.ts has the simulator's flags, and test/docs/pages.test.ts those of all pages.
-      const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // those have test/lab
+      // In a normal run, test/lab/sim/command.test.ts checks the simulator's flags, and test/docs/pages.test.ts checks
+      // the flags on all pages.
+      const simulated = linesOf('docs/developers/simulator.md').filter((line) => !line.startsWith('kontiki lab')); // test/lab covers these.
       if (isLong) for (const line of simulated) await type(t, place, line);
       t.pass();
     } finally {
@@ -129,11 +131,11 @@ needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
   },
 );
 
-/** These machines have no systemd, so commands do not find their node. */
+/** Adds `--data` to a kontiki command. These machines have no systemd, so commands cannot find their node otherwise. */
 const withData = (line: string, directory: string): string =>
   line.startsWith('kontiki ') ? line.replace(/ >.*|$/, (redirection) => ` --data ${directory}${redirection}`) : line;
 
-/** The first section of the operator's page: each address of the loopback device is a machine. */
+/** Runs the first section of docs/operations.md. Each address of the loopback device represents a machine. */
 async function severalMachines(t: ExecutionContext, place: Place): Promise<void> {
   const { lab } = place;
   const [a, b] = ['a', 'b'].map((name) => join(lab.data, name)) as [string, string];
@@ -173,7 +175,7 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
     /the join token is not from this cluster, or was withdrawn/,
     'and the next try finds its way free',
   );
-  // All addresses are of one machine here, so each node is told its own.
+  // All addresses belong to one machine here, so each node is given its address explicitly.
   await start(second.replace(/TOKEN@\S+/, told.replace('kontiki join ', '')), b, '--name b', '--host 192.0.2.2');
   t.true((await lab.kubectl('--kubeconfig', join(a, 'kubeconfig'), 'get', 'nodes')).stdout.includes('\nb '));
   const here = { ...place, kubeconfig: join(a, 'kubeconfig') };
@@ -193,7 +195,7 @@ async function severalMachines(t: ExecutionContext, place: Place): Promise<void>
   t.is((await lab.tool('down', '--data', b)).code, 0);
 }
 
-/** What the page of the first week does with its machines, of which `a` is the first: a backup, access, a site with TLS. */
+/** Runs the commands of docs/first-week.md: a backup, user access and a site with TLS. `a` is the first machine. */
 async function firstWeek(t: ExecutionContext, place: Place, a: string): Promise<void> {
   const { lab, clone } = place;
   const page = readFileSync(join(PROJECT, 'docs/first-week.md'), 'utf8');
@@ -201,7 +203,7 @@ async function firstWeek(t: ExecutionContext, place: Place, a: string): Promise<
   mkdirSync(backups);
   const [, certificate = ''] = /^```sh\n(openssl .*?)^```$/ms.exec(page) ?? [];
   t.is((await lab.exec('bash', '-c', `cd ${clone} && ${certificate}`)).code, 0);
-  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up --host|join) /.test(line)); // typed above
+  const lines = linesOf('docs/first-week.md').filter((line) => !/^kontiki (up --host|join) /.test(line)); // These were already run.
   t.true(lines.length > 9);
   for (const line of lines) {
     const kubeconfig = line.includes(' -n shop ') ? join(clone, 'jane.kubeconfig') : place.kubeconfig;

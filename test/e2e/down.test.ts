@@ -1,4 +1,7 @@
-/** `kontiki down` for nodes that `kontiki server` started: nothing of theirs stays on the host, and all of everybody else's. */
+/**
+ * Tests `kontiki down` for nodes started with `kontiki server`. It removes everything of that node from the host, and
+ * nothing else.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -18,7 +21,7 @@ function podProcesses(directory: string): string[] {
     try {
       return /^\d+$/.test(pid) && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes(`${directory}/runtime/`);
     } catch {
-      return false; // Ended meanwhile.
+      return false; // The process has exited in the meantime.
     }
   });
 }
@@ -26,7 +29,7 @@ function podProcesses(directory: string): string[] {
 const clusterIdOf = (directory: string): string =>
   (JSON.parse(readFileSync(join(directory, 'identity.json'), 'utf8')) as { clusterId: string }).clusterId;
 
-/** Links, tables and processes with which a cluster shows on the host. */
+/** Counts the network links and nftables tables that a cluster has on the host. */
 async function tracesOf(lab: Lab, clusterId: string): Promise<{ links: number; tables: number }> {
   const links = (await lab.exec('ip', '-o', 'link')).stdout.split(`: ${devicePrefix(clusterId)}`).length - 1;
   const tables =
@@ -34,14 +37,14 @@ async function tracesOf(lab: Lab, clusterId: string): Promise<{ links: number; t
   return { links, tables };
 }
 
-/** A host may be named; the API knows the node by its address. */
+/** Checks that a host can be configured by name, while the API reports the node's IP address. */
 async function isNamed(t: ExecutionContext, lab: Lab, directory: string, port: number): Promise<void> {
   const { stdout } = await lab.tool('status', '--json', '--data', directory);
   const { nodes } = JSON.parse(stdout) as ClusterStatus;
   t.is(nodes[0]?.address, `https://localhost:${port}`);
   const path = 'jsonpath={.items[0].status.addresses[?(@.type=="InternalIP")].address}';
   const kubeconfig = ['--kubeconfig', join(directory, 'kubeconfig')];
-  // To a Pod localhost is the Pod itself.
+  // The node IP must not be localhost, which inside a Pod is the Pod itself.
   t.regex((await lab.kubectl(...kubeconfig, 'get', 'nodes', '-o', path)).stdout, /^10\.\d+\.0\.1$/);
 }
 
@@ -63,7 +66,7 @@ async function podsRun(lab: Lab, directory: string, count: number): Promise<void
 }
 
 needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubectlPath !== undefined, { serial: true })(
-  'down takes away what server started, also after kill -9, and nothing of another node or cluster',
+  'kontiki down removes what kontiki server started, even after kill -9, and nothing of another node or cluster',
   async (t) => {
     t.timeout(900_000);
     const lab = await createQuickLab({ runtime: 'process' });
@@ -103,7 +106,7 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       await podsRun(lab, other, 1);
       await isNamed(t, lab, other, lab.port + 10);
       const ours = clusterIdOf(a);
-      // Each node makes a link for its self-test a moment after its start.
+      // Each node creates a network link for its self-test shortly after it starts.
       const untilLinks = (clusterId: string, count: number) =>
         eventually(`${count} links`, 20_000, async () => {
           const traces = await tracesOf(lab, clusterId);
@@ -121,7 +124,7 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       t.is(podProcesses(b).length, ofB, 'the Pods of the other node go on');
       t.is((await untilLinks(ours, 4)).tables, 1, 'and keep their network');
 
-      // Without a quorum, too: nobody is asked.
+      // `down` also works without a quorum, because it contacts no other node.
       const running = await lab.tool('down', '--data', b);
       t.is(running.code, 0, running.stderr);
       t.is(await holderPidOf(b), undefined);

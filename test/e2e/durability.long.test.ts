@@ -1,4 +1,4 @@
-/** No acknowledged write is lost or doubled, whatever becomes of the leader. */
+/** Checks that no acknowledged write is lost or duplicated, whatever happens to the leader. */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -55,7 +55,7 @@ function startWriters(lab: Lab, prefix: string): Writers {
   };
 }
 
-/** Everything acknowledged is on this node, once, as it was acknowledged. */
+/** Checks that the node has every acknowledged write exactly once and unchanged. */
 async function readBack(t: ExecutionContext, lab: Lab, node: string, result: Result): Promise<void> {
   const listed = await eventually(`${node} answers a list`, 20_000, async () => {
     const output = await lab.kubectlAt(node, 'get', '--raw', '/api/v1/namespaces/default/configmaps');
@@ -104,7 +104,7 @@ async function oneFault(
 }
 
 test.serial(
-  'kill -9 and SIGSTOP of the leader under 16 writers, restarts of one and of all: nothing lost, nothing doubled',
+  'no write of 16 clients is lost or duplicated by kill -9 or SIGSTOP of the leader, or by restarts of one or all nodes',
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process' });

@@ -20,7 +20,7 @@ spec:
 `;
 
 needs('root, network namespaces, git and kubectl', canRun, { serial: true })(
-  'umask, git, grace times, names in the certificate, reserved memory and the first Ingress of the manual',
+  "a node handles a strict umask, a git work tree, grace times, certificate names, reserved memory and the manual's first Ingress",
   async (t) => {
     t.timeout(600_000);
     const lab = await createLab({ runtime: 'process', nodes: 1, times: { nodeGraceMs: 60_000 } });

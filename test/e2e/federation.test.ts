@@ -1,4 +1,4 @@
-/** Three clusters of one node each become a federation by commands, lose one, and decide on. */
+/** Three one-node clusters form a federation through the CLI, lose one member, and keep committing writes. */
 import test, { type ExecutionContext } from 'ava';
 
 import type { FederationStatus } from '#src/federation/status.ts';
@@ -19,7 +19,7 @@ function refused(t: ExecutionContext, { code, stdout, stderr }: Output, why: Reg
   t.regex(stderr, why);
 }
 
-/** Another cluster of one node beside the lab's own. */
+/** Starts another one-node cluster next to the lab's own. */
 async function another(t: ExecutionContext, lab: Lab, number: number): Promise<Command> {
   const data = ['--data', `${lab.data}-${number}`];
   const ports = ['--port', String(lab.port + 4 * number)];
@@ -41,7 +41,10 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster
 subjects: [{ kind: User, name: eve, apiGroup: rbac.authorization.k8s.io }]
 `;
 
-/** Berlin's administrator gets no rights in amsterdam, and amsterdam's people see of berlin what they may see. */
+/**
+ * Checks that berlin's administrator gets no permissions in amsterdam, and that amsterdam's users see only what they
+ * are allowed to see in berlin.
+ */
 async function meet(
   t: ExecutionContext,
   lab: Lab,
@@ -98,7 +101,7 @@ async function meet(
   );
 }
 
-test('clusters join, one is stopped, the others write on, and one leaves', async (t) => {
+test('clusters join a federation, the others keep writing when one is stopped, and one leaves', async (t) => {
   t.timeout(600_000);
   const lab = await createQuickLab({ runtime: 'process', nodes: 1 });
   try {
@@ -117,7 +120,7 @@ test('clusters join, one is stopped, the others write on, and one leaves', async
     const invitation = done(t, await federation(first, 'invite'), /^federation1\.\S+@\S+:\d+$/m);
     done(t, await federation(second, 'join', invitation, '--as', 'berlin'), /berlin belongs to the federation world/);
     refused(t, await federation(third, 'join', invitation, '--as', 'cairo'), /was for one cluster/);
-    // Any cluster may invite, not only the one that leads.
+    // Any cluster may invite, not only the leader.
     const next = done(t, await federation(second, 'invite'), /^federation1/);
     refused(t, await federation(third, 'join', next, '--as', 'berlin'), /has a cluster 'berlin' already/);
     done(t, await federation(third, 'join', next, '--as', 'cairo', '--zone', 'c'), /cairo belongs/);
@@ -134,20 +137,20 @@ test('clusters join, one is stopped, the others write on, and one leaves', async
       (await statusAt(third)).members.find(({ name, capacity }) => name === 'amsterdam' && capacity !== undefined),
     );
     t.true((told.capacity?.allocatable.cpuMillis ?? 0) > 0);
-    // The certificates that a cluster remembers of the others are its own, and no part of the shared state.
+    // Each cluster stores the other clusters' certificates locally. They are not part of the shared state.
     const others = 'fieldSelector=metadata.name!=kontiki-federation-clusters';
     const objects = await lab.kubectl('get', '--raw', `/api/v1/configmaps?${others}`);
     t.notRegex(objects.stdout, /federation/, 'the Kubernetes API shows nothing of it');
 
     await meet(t, lab, federation, { first, second });
 
-    // The leader of the federation goes, as a whole cluster.
+    // Stop the whole cluster that leads the federation.
     t.is((await first('stop', 'n1')).code, 0);
     await eventually('another cluster leads', 30_000, async () => {
       const { leader } = await statusAt(second);
       return leader !== undefined && leader !== 'amsterdam';
     });
-    // It hands its part over before it ends.
+    // The stopping cluster hands over leadership before it exits.
     await eventually('its link has closed, and it was heard before', 30_000, async () => {
       const { lastHeardMs } = (await statusAt(second)).members.find(({ name }) => name === 'amsterdam') ?? {};
       return (lastHeardMs ?? 0) > 0;

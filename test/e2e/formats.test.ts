@@ -1,8 +1,9 @@
 /**
- * Data that earlier releases wrote opens whole. `test/fixtures/format-N.tgz` holds, written by the release that began format N:
- * `node`, the directory of a node that was killed (without its reserves), and `backup`, a snapshot of it from a moment before, with its key.
+ * Checks that data written by earlier releases opens intact. `test/fixtures/format-N.tgz` was written by the release
+ * that introduced format N. It holds `node`, the directory of a killed node (without its reserve files), and `backup`,
+ * a snapshot from shortly before, with its key.
  *
- *   1   the first one
+ *   1   the first format
  *   2   Secrets are encrypted in log, snapshots and backups; the key of a backup is a file beside it
  */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
@@ -12,21 +13,21 @@ import { background, canMakeNetns, createLab, eventually, isRoot, kubectlPath, M
 import { needs } from '#test/support/needs.ts';
 
 const FIXTURES = fileURLToPath(new URL('../fixtures/', import.meta.url));
-/** What the node listened on: its kubeconfig says so. */
+/** The port on which the fixture's node listened, as recorded in its kubeconfig. */
 const PORT = 21_950;
 
 for (const fixture of readdirSync(FIXTURES).filter((name) => /^format-\d+\.tgz$/.test(name))) {
   needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubectlPath !== undefined, {
     serial: true,
   })(
-    `${fixture}: a node starts on its directory with everything that it had acknowledged, and its backup restores`,
+    `${fixture}: a node starts from the old data directory with all acknowledged writes, and the old backup can be restored`,
     async (t) => {
       t.timeout(600_000);
       const lab = await createLab({ runtime: 'process', nodes: 1 });
       try {
         mkdirSync(lab.data, { recursive: true });
         t.is((await lab.exec('tar', '-xzf', join(FIXTURES, fixture), '-C', lab.data)).code, 0);
-        // Nobody asks for metrics here.
+        // This test needs no metrics, so telemetry is off.
         const file = join(lab.data, 'settings.yaml');
         const settings = { name: 'n1', api: { port: PORT }, peer: { port: PORT + 1000 }, runtime: 'process' };
         writeFileSync(file, JSON.stringify({ ...settings, telemetry: false }));
@@ -34,7 +35,8 @@ for (const fixture of readdirSync(FIXTURES).filter((name) => /^format-\d+\.tgz$/
           const node = background(lab, process.execPath, MAIN, 'server', '--data', directory, '--config', file);
           const get = async (...what: string[]): Promise<string> =>
             (await lab.kubectl('--kubeconfig', join(directory, 'kubeconfig'), 'get', '-o', 'name', ...what)).stdout;
-          // Its own word costs nothing, and a kubectl each time as much as what is waited for.
+          // Wait for the node's log line first. That is free, while each kubectl call costs as much CPU as the start
+          // itself.
           await eventually('the node has started', 60_000, () => Promise.resolve(/\bstarted\b/.test(node.output())))
             .then(() => eventually('the API answers', 60_000, async () => (await get('namespace', 'default')) !== ''))
             .catch((error: unknown) => t.fail(`${String(error)}\n${node.output()}`));
@@ -42,18 +44,19 @@ for (const fixture of readdirSync(FIXTURES).filter((name) => /^format-\d+\.tgz$/
           const all = (await get('configmap,deployment,secret')).split('\n');
           const kept = (kind: string): string[] => all.filter((name) => name.startsWith(kind));
           t.deepEqual(kept('deployment'), ['deployment.apps/web']);
-          // Written and deleted after the backup.
+          // After the backup, a ConfigMap was created and the Secret was deleted.
           const isBackup = directory.endsWith('restored');
           t.is(all.includes('configmap/last'), !isBackup);
           t.deepEqual(kept('secret'), isBackup ? ['secret/s'] : []);
-          // What new clusters have, it gets a moment later: its release had neither.
+          // The node soon adds the default objects of new clusters. The fixture's release had neither of these two.
           const added = ['storageclass/local-path', 'clusterrole/system:auth-delegator'];
           await eventually(
             'the first objects of this release',
             30_000,
             async () => (await get(...added)).trim().split('\n').length === added.length,
           );
-          // In format 1 its Secret was stored in clear. It is encrypted now, and the older files can go at once.
+          // Format 1 stored the Secret in plain text. It is now encrypted, and the older files can be deleted
+          // immediately.
           if (isBackup) {
             const value = (
               await lab.kubectl(

@@ -1,4 +1,7 @@
-/** The store's quota on real servers that have 512 MB each: in containers, so that the kernel kills one that takes more. */
+/**
+ * Tests the store's quota on real servers with 512 MB of memory each. They run in containers, so the kernel kills a
+ * server that uses more.
+ */
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -26,7 +29,7 @@ const PODS = '/api/v1/namespaces/default/pods';
 const run = promisify(execFile);
 const docker = async (...args: string[]): Promise<string> => (await run('docker', args)).stdout.trim();
 
-/** The three servers of a local cluster, started again with a machine of 512 MB each. */
+/** The three servers of a local cluster, restarted in containers limited to 512 MB each. */
 class SmallServers {
   readonly lab: Lab;
   readonly names: string[];
@@ -90,7 +93,10 @@ class SmallServers {
   }
 }
 
-/** `main`: the program that makes the cluster. It has a Deployment of three Pods, which stay pending, and the namespace `tenant`. */
+/**
+ * Runs a test on small servers. `main` returns the program that creates the cluster. The cluster has the namespace
+ * `tenant` and a Deployment of three Pods, which stay pending.
+ */
 async function onServers(
   main: (lab: Lab) => string,
   play: (servers: SmallServers, down: () => Promise<unknown>) => Promise<void>,
@@ -101,7 +107,8 @@ async function onServers(
     const program = main(lab);
     const asNobody = ['--reuid=65534', '--regid=65534', '--clear-groups', process.execPath, program];
     const kontiki = (...args: string[]) => lab.exec('setpriv', ...asNobody, ...args, '--data', lab.data);
-    // The earlier release does not know this flag, and with the process runtime the nodes run on the machine without it.
+    // The earlier release lacks this flag. With the process runtime, the nodes run directly on the machine even without
+    // it.
     const up = lab.upCommand.toSpliced(lab.upCommand.indexOf('--nodes-in'), 2);
     const { code, stdout, stderr } = await kontiki(...up);
     if (code !== 0) throw new Error(stdout + stderr);
@@ -118,7 +125,7 @@ async function onServers(
   }
 }
 
-/** Thirty clients write to all servers, each until it is refused. Returns the refusals. */
+/** Thirty clients write to all servers, each until a write is rejected. Returns the rejections. */
 function fill({ apis }: SmallServers, first: number): Promise<Called[]> {
   let next = first;
   const write = async (api: ApiCaller): Promise<Called> => {
@@ -161,7 +168,7 @@ async function emptyAndWrite(t: ExecutionContext, servers: SmallServers): Promis
 const canRun = isRoot && hasEngine();
 
 needs('root and Docker', canRun, { serial: true })(
-  'three servers of 512 MB are filled until they refuse, restarted and emptied, and work again',
+  'three 512 MB servers reject writes at the store quota, survive a restart, and work again after objects are deleted',
   (t) =>
     onServers(
       () => MAIN,
@@ -173,7 +180,7 @@ needs('root and Docker', canRun, { serial: true })(
           /^kontiki_store_quota_bytes 33554432$/m.test((await quota()).text),
         );
 
-        // One server is away meanwhile, and needs a snapshot of the full store.
+        // One server is down during the writes, so it later needs a snapshot of the full store.
         await docker('kill', servers.containers[2]!);
         const away = servers.apis.pop()!;
         await servers.untilServing();
@@ -215,7 +222,7 @@ function checkOutEarlier(lab: Lab): string {
 }
 
 needs(`root, Docker and the commit ${EARLIER}`, canRun && hasEarlier, { serial: true })(
-  'a cluster of an earlier release with twice the quota opens whole, replaces its Pods, and can be emptied',
+  'a cluster from an earlier release at twice the store quota opens intact, replaces its Pods, and can be emptied',
   (t) =>
     onServers(checkOutEarlier, async (servers, down) => {
       const count = 100;

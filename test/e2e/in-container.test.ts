@@ -1,4 +1,7 @@
-/** `kontiki up` as an ordinary user with a Docker engine: the nodes run in a container, and the cluster is complete. */
+/**
+ * Tests `kontiki up` as an ordinary user with a Docker engine: the nodes run in a container, and all features are
+ * available.
+ */
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -59,22 +62,25 @@ async function down(t: ExecutionContext, lab: Lab): Promise<void> {
 
 needs('root (to become nobody), network namespaces, kubectl and a Docker engine', canRun && hasEngine(), {
   serial: true,
-})('a user whose engine is in another network gets the tour from up, and down ends all of it', async (t) => {
-  t.timeout(900_000);
-  const lab = await createLab({ ...USER, nodes: 1 });
-  try {
-    await tour(t, lab);
-    await down(t, lab);
-  } finally {
-    if (existsSync(layoutOf(lab.data).containerFile)) {
-      await lab.kontiki('down');
-      await lab.exec('docker', 'rm', '--force', containerOf(lab));
-      await lab.exec('docker', 'volume', 'rm', containerOf(lab));
-      rmSync(lab.data, { recursive: true });
+})(
+  'kontiki up runs the tour for a non-root user whose engine is in another network, and kontiki down stops everything',
+  async (t) => {
+    t.timeout(900_000);
+    const lab = await createLab({ ...USER, nodes: 1 });
+    try {
+      await tour(t, lab);
+      await down(t, lab);
+    } finally {
+      if (existsSync(layoutOf(lab.data).containerFile)) {
+        await lab.kontiki('down');
+        await lab.exec('docker', 'rm', '--force', containerOf(lab));
+        await lab.exec('docker', 'volume', 'rm', containerOf(lab));
+        rmSync(lab.data, { recursive: true });
+      }
+      await lab.close();
     }
-    await lab.close();
-  }
-});
+  },
+);
 
 function withEngine(kind: EngineKind, title: string, body: (t: ExecutionContext, lab: Lab) => Promise<void>): void {
   if (!isLong) return;
@@ -94,7 +100,10 @@ function withEngine(kind: EngineKind, title: string, body: (t: ExecutionContext,
   });
 }
 
-/** The tests of `kontiki check` that have not passed on some node. It fails unless they were only not measured. */
+/**
+ * Returns the tests of `kontiki check` that did not pass on some node. Fails the test unless they were merely not
+ * measured.
+ */
 async function notPassed(t: ExecutionContext, lab: Lab): Promise<string[]> {
   const { nodes } = JSON.parse(succeeded(t, await lab.kontiki('check', '--json', '--timeout', '300'))) as Report;
   const tests = Object.values(nodes).flatMap((node) => Object.entries(node));
@@ -108,7 +117,7 @@ async function loseLeader(t: ExecutionContext, lab: Lab): Promise<void> {
   succeeded(t, await lab.kontiki('start', killed));
 }
 
-/** What the node prepares in its container must be what the engine gives to the Pod. */
+/** Checks that the volumes that the node prepares in its container are the ones that the engine mounts into the Pod. */
 async function podSeesItsNode(t: ExecutionContext, lab: Lab): Promise<void> {
   mkdirSync(fileOf(lab, 'host/part'), { recursive: true });
   writeFileSync(fileOf(lab, 'host/part/file'), 'from the host\n');

@@ -14,7 +14,7 @@ export const PACKAGE = '/mnt/release/kontiki_*.deb';
 const PATIENCE_MS = 180_000;
 const KUBECONFIG = `export KUBECONFIG=${DATA}/kubeconfig`;
 
-/** `kontiki/demo` has Node, and no shell. */
+/** The database manifest. The image `kontiki/demo` has Node.js but no shell. */
 const DATABASE = `
 apiVersion: apps/v1
 kind: StatefulSet
@@ -60,9 +60,9 @@ export class Site {
     return new Site(t, machines);
   }
 
-  /** Puts the program on a machine, in its form. */
+  /** Installs the program on a machine in that machine's form: executable, package or checkout. */
   async copyProgram(machine: SystemdMachine): Promise<void> {
-    // In place of `npm run -s kontiki --`: the machines have no npm.
+    // This script replaces `npm run -s kontiki --`, because the machines have no npm.
     const command = String.raw`#!/bin/sh\nexec /opt/kontiki/node_modules/.bin/node /opt/kontiki/src/kontiki.js "$@"\n`;
     const lines = {
       a: `cp ${EXECUTABLE} /usr/local/bin/kontiki`,
@@ -81,21 +81,21 @@ export class Site {
     await this.type(this.c, 'ln -s /mnt/earlier /opt/kontiki-OLD');
   }
 
-  /** Returns the standard output. @throws If the exit code is not 0. */
+  /** Runs a shell command on a machine and returns its standard output. @throws If the exit code is not 0. */
   async type(machine: SystemdMachine, line: string): Promise<string> {
     const { code, stdout, stderr } = await machine.shell(`${KUBECONFIG}; ${line}`);
     if (code !== 0) throw new Error(`${machine.name}# ${line}\nexit code ${code}\n${stdout}${stderr}`);
     return stdout;
   }
 
-  /** Returns all output. @throws If the exit code is 0. */
+  /** Runs a shell command that must fail and returns all its output. @throws If the exit code is 0. */
   async refused(machine: SystemdMachine, line: string): Promise<string> {
     const { code, stdout, stderr } = await machine.shell(`${KUBECONFIG}; ${line}`);
     if (code === 0) throw new Error(`${machine.name}# ${line}\nshould have failed\n${stdout}${stderr}`);
     return stdout + stderr;
   }
 
-  /** Repeats a line that only looks, until it succeeds and its output matches. */
+  /** Repeats a read-only command until it succeeds and its output matches. */
   async until(machine: SystemdMachine, line: string, wanted = /^/): Promise<string> {
     const { output } = await eventually(`${machine.name}# ${line} shows ${wanted}`, PATIENCE_MS, async () => {
       const said = await this.type(machine, line);
@@ -105,7 +105,7 @@ export class Site {
     return output;
   }
 
-  /** Types a line of the manual that has TOKEN in it, with a new token from `a`. */
+  /** Runs a command from the manual, replacing TOKEN with a new token from `a`. */
   async joinBy(machine: SystemdMachine, line: string, createToken = 'kontiki token create'): Promise<string> {
     return await this.type(machine, line.replace('TOKEN', (await this.type(this.a, createToken)).trim()));
   }
@@ -132,8 +132,8 @@ export class Site {
   }
 
   /**
-   * What must hold after every procedure: one cluster that survives a loss, on each machine one node that its enabled unit runs, the
-   * site answers, and the volume has all its files.
+   * Checks what must hold after every procedure: there is one cluster that survives the loss of a node, each machine
+   * runs one node through its enabled systemd unit, the web site responds, and the volume has all its files.
    */
   async verify(): Promise<void> {
     const { t, a } = this;
@@ -170,7 +170,7 @@ export class Site {
     await Promise.all([client, workAndStop()]);
   }
 
-  /** For the message of a failure. */
+  /** Returns the last journal lines of all machines, for a failure message. */
   async journals(): Promise<string> {
     const tails = this.machines.all.map(async (machine) => {
       const { stdout } = await machine.shell('journalctl -u kontiki -n 25 -o cat').catch(() => ({ stdout: 'is off' }));

@@ -1,4 +1,7 @@
-/** The first week and the procedures of docs/repair.md, in the order in which installed.long.test.ts goes through them. */
+/**
+ * The steps of docs/first-week.md and the procedures of docs/repair.md, in the order in which installed.long.test.ts
+ * runs them.
+ */
 import type { SystemdMachine } from '#test/support/systemd-machines.ts';
 import { DATA, EXECUTABLE, PACKAGE, type Site } from './installed-site.ts';
 import type { Manual } from './manual-lines.ts';
@@ -7,7 +10,10 @@ export const WEEK = 'first-week.md';
 export const REPAIR = 'repair.md';
 /** The last release before nodes were installed by `up` and `join`. */
 const EARLIER = '98305fa8';
-/** What a machine has beside its system: compared before the installation and after `uninstall`. */
+/**
+ * A script that lists Kontiki's traces on a machine. Its output is compared before the installation and after
+ * `uninstall`.
+ */
 const TRACES = `
   { find / -xdev \\( -path /var/log/journal -o -path /tmp -o -path /root/.kube \\) -prune -o \\( -iname '*kontiki*' -o -name kubelet \\) -print
     find /run -iname '*kontiki*'; find /var/log -name pods -o -name containers
@@ -18,7 +24,7 @@ const TRACES = `
 
 export interface Step {
   title: string;
-  /** The cluster is complete afterwards, unless this says otherwise. */
+  /** If set, the cluster is not expected to be complete after this step. */
   isPartial?: true;
   run(site: Site, manual: Manual): Promise<void>;
 }
@@ -62,13 +68,13 @@ export const STEPS: Step[] = [
       const printed = started.trimEnd().split('\n').at(-1) ?? '';
       t.is(printed.replace(/kontiki1\.\S+@/, 'TOKEN@'), join);
 
-      // A refused join leaves nothing that would start at boot.
+      // A rejected join leaves nothing that would start at boot.
       t.regex(await site.refused(c, `${printed} --name a`), /exited while starting[^]*'a'/);
       await site.refused(c, 'test -e /etc/systemd/system/kontiki.service || test -e /etc/kontiki/node.yaml');
 
       for (const machine of [b, c]) await site.type(machine, printed);
       t.regex(await site.type(a, backup), /the last good one is/);
-      // The limit for each test is meant for machines with processors of their own.
+      // The default timeout of each check assumes that machines have their own CPUs.
       await site.type(a, `${check} --timeout 300`);
       t.regex(await site.type(b, status), /3 voters: survives the loss of 1[^]*backup: the last good one/);
       t.regex(await site.type(c, `unset KUBECONFIG; ${looks.join('; ')}`), /^a +Ready.*\nb +Ready.*\nc +Ready/m);
@@ -122,7 +128,8 @@ export const STEPS: Step[] = [
         'pod NAME': 'pod db-0',
         'node NAME': 'node b',
       };
-      // The check was part of Tuesday. `doctor` exits with 1 on this busy host whenever a disk or a link is slow.
+      // `kontiki check` already ran in the Tuesday step. `doctor` exits with 1 on this busy host whenever a disk or a
+      // link is slow.
       for (const line of manual.commands(REPAIR, 'Repair and upgrade').filter((one) => one !== 'kontiki check')) {
         const typed = line.replace(/\w+[ /]NAME/, (words) => names[words] ?? words);
         if (line === 'kontiki doctor') site.t.regex((await site.b.shell(typed)).stdout, /^b\n/);
@@ -265,7 +272,8 @@ export const STEPS: Step[] = [
       const [look = '', recover = '', up = ''] = manual.commands(REPAIR, 'A lost quorum');
       const [, token = '', , anew = ''] = manual.commands(REPAIR, 'A lost disk');
       t.regex(await site.refused(a, recover), /there is nothing to recover/);
-      // One of the two has a disk that returns later, so a copy of the volume survives wherever it is.
+      // The disk of one of the two machines comes back later. Choose that machine so that a copy of the volume
+      // survives.
       const hasCopy = (await site.volume())?.copies.some(({ node }) => node === 'c');
       const [returning, lost] = hasCopy ? [c, b] : [b, c];
       for (const machine of [b, c]) await machine.cutPower();
@@ -293,7 +301,7 @@ export const STEPS: Step[] = [
       for (const machine of [a, b, c]) await machine.cutPower();
       for (const machine of [a, b, c]) await replaceMachine(site, machine);
       await site.type(a, `cp /mnt/cluster.key .; ${restore} --dry-run; ! test -e ${DATA}/identity.json`);
-      // The command asks on a terminal.
+      // The command prompts for confirmation on a terminal.
       await site.type(a, `echo y | script --quiet --return --command '${restore}' /dev/null`);
       const restored = await site.clusterOf(a);
       await site.type(a, `${restore} --yes`);
@@ -356,7 +364,7 @@ export const STEPS: Step[] = [
       t.regex(await site.type(a, `${kubectl} get pod web`), /^web +1\/1 +Running +0 /m);
       await a.reboot();
       await site.until(a, 'kontiki status', /^leader a/);
-      // Another file starts the node, and does not replace its program.
+      // Running `up` from another executable starts the node, but does not replace the installed program.
       const inode = await site.type(a, 'stat -c %i /usr/local/bin/kontiki');
       await site.type(a, `${EXECUTABLE} up --host 192.0.2.1`);
       t.is(await site.type(a, 'stat -c %i /usr/local/bin/kontiki'), inode);

@@ -1,4 +1,4 @@
-/** A Pod that goes on while its node is dead. */
+/** Helpers for a Pod that keeps running while its node is dead. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -31,7 +31,7 @@ export async function keep(t: ExecutionContext, lab: Lab): Promise<void> {
   t.is((await lab.kubectl('wait', 'pod/keeper', '--for=condition=Ready', '--timeout=300s')).code, 0);
 }
 
-/** Taken down while its node is dead, the container ends all the same. */
+/** Checks that `kontiki down` stops the container even when its node is dead. */
 export async function endsWithoutItsNode(t: ExecutionContext, lab: Lab, runtime: 'process' | 'docker'): Promise<void> {
   const { spec, status } = await podOf(lab);
   const node = spec?.nodeName ?? '';

@@ -1,4 +1,7 @@
-/** The commands of the laboratory's pages and of those on testing, typed in a new npm project that has the packed archive. */
+/**
+ * Runs the commands from the documentation on the laboratory and on testing, in a new npm project with the packed
+ * archive installed.
+ */
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -6,9 +9,9 @@ import { installPackage, npmPath, type Project } from '#test/support/installed-p
 import { createLab, kubectlPath, type Lab, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
-/** test/operators has a module for it. */
+/** Commands that are skipped here. A Go module in test/operators covers `go test`. */
 const NOT_RUN = /go test/;
-/** Fewer seeds and less time than the pages name. */
+/** Replacements that use fewer seeds and less time than the documented commands. */
 const SHORTER: [RegExp, string][] = [
   [/--seeds \d+/, '--seeds 1'],
   [/--search (.*)--minutes 5/, '--search $1--seconds 5'],
@@ -34,7 +37,7 @@ function blocksOf(page: string, language: string): string[] {
   return [...blocks].flatMap(([, own, text = '']) => (own === language ? [text] : []));
 }
 
-/** Returns all output. */
+/** Runs the command lines and returns all their output. */
 async function type(t: ExecutionContext, lines: readonly string[]): Promise<string> {
   t.timeout(3_600_000);
   let output = '';
@@ -55,7 +58,7 @@ async function type(t: ExecutionContext, lines: readonly string[]): Promise<stri
 const typePage = (t: ExecutionContext, page: string): Promise<string> =>
   type(t, blocksOf(page, '').join('').split('\n'));
 
-pageTest('test-clusters.md, and the types of startCluster', async (t) => {
+pageTest('the examples in test-clusters.md work, and the types of startCluster compile', async (t) => {
   t.regex(await typePage(t, 'test-clusters.md'), /pretended-2 +Ready/);
   writeFileSync(join(project.app, 'cluster.test.mjs'), blocksOf('test-clusters.md', 'js').join(''));
   const typed = [
@@ -91,11 +94,11 @@ pageTest('controller-experiments.md', async (t) => {
 });
 
 pageTest('laboratory.md', async (t) => {
-  // The reader's own protocols.
+  // These files stand in for the reader's own protocol implementations.
   copyFileSync(join(PROJECT, 'cluster-config/experiments/cores/raft.ts'), join(project.app, 'my-core.ts'));
   copyFileSync(join(PROJECT, 'cluster-config/experiments/cores/raft.py'), join(project.app, 'my_raft.py'));
   t.regex(await typePage(t, 'developers/laboratory.md'), /^experiment-rules .*failoverMs/m);
-  // These are in the text, with placeholders.
+  // These commands appear in the page's running text, with placeholders.
   await type(t, [
     'kontiki lab run experiment.yaml --json r.json',
     'kontiki lab pack r.json',

@@ -1,6 +1,6 @@
 /**
- * What containers write outlives their Pods: any node finds it, with the restarts and the spans of its time; a user finds that of his
- * namespaces only; lines with passwords are not kept.
+ * Checks that container logs outlive their Pods. Any node finds them, with the restarts and trace spans of the same
+ * period. A user finds only the logs of their namespaces, and lines with passwords are not stored.
  */
 import type { ExecutionContext } from 'ava';
 import type { LogEntry } from '#src/telemetry/log-entries.ts';
@@ -17,7 +17,7 @@ const SPAN = {
   endTimeUnixNano: '1797840000005000000',
 };
 const SPANS = { resourceSpans: [{ scopeSpans: [{ spans: [SPAN] }] }] };
-/** Sends a span until it is taken, writes, and fails. */
+/** A program that sends a span until it is accepted, writes log lines, and then fails. */
 const PROGRAM = `
 const { request } = require('node:http');
 console.log('order readTimeout trace_id=${TRACE}');

@@ -1,8 +1,9 @@
 /**
- * Three machines with their own engines, one behind a router: Pods and Services across them while links are cut, a machine is
- * off, and engines and node processes die. With `KONTIKI_MACHINES_SECONDS` random faults follow for so long, and then what runs
- * is what was declared (`npm run test:long`). At the end nothing is left on any machine. The year of an operator on five machines is
- * played only there, too: its parts are proved in simulated time by other tests.
+ * Tests Pods and Services across three machines with their own engines, one behind a router, while links are cut, a
+ * machine is off, and engines and node processes die. With `KONTIKI_MACHINES_SECONDS`, random faults follow for that
+ * long, after which the running state must match the declared state (`npm run test:long`). At the end nothing is left
+ * on any machine. The scenario of an operator's year on five machines also runs only in `test:long`, because other
+ * tests cover its parts in simulated time.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -34,7 +35,7 @@ spec: { type: NodePort, selector: { app: web }, ports: [{ port: 80, targetPort: 
 `;
 const IPV6 = { pods: 'fd00:10:64::/64', services: 'fd00:10:65::/112' };
 const DEMO = '{ name: c, image: kontiki/demo }';
-/** A hundredth of kontiki/demo, which each engine would have to make for itself. */
+/** Builds an image a hundredth of the size of kontiki/demo, which each engine would have to build for itself. */
 const SMALL_IMAGE = 'tar -C "$(dirname "$(command -v busybox)")" -c busybox | docker import - small:1';
 const SMALL = `{ name: c, image: 'small:1', env: [{ name: NODE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }],
   command: [/busybox, sh, -c, '/busybox mkdir /www; echo "hello on $NODE" > /www/index.html; exec /busybox httpd -f -p 8080 -h /www'],
@@ -45,18 +46,21 @@ kind: NetworkPolicy
 metadata: { name: closed }
 spec: { podSelector: { matchLabels: { app: web } }, ingress: [{ from: [{ podSelector: { matchLabels: { app: friend } } }] }] }
 `;
-/** Who answers, each time over a connection of its own; silence is 'nobody'. A shell, since it is asked some hundred times. */
+/**
+ * Prints the responder of each request, using a new connection each time, or 'nobody' without a response. It is a shell
+ * script because it runs hundreds of times.
+ */
 const ASK = `for i in $(seq "$2"); do timeout "$3" busybox wget -q -O - "$1" || echo ' on nobody'; done`;
 const asking = (url: string, count: number, timeoutMs: number): string[] => {
   return ['sh', '-c', ASK, 'sh', url, String(count), String(timeoutMs / 1000)];
 };
 const answersOf = (text: string): string[] =>
   [...new Set([...text.matchAll(/ on (\w+)/g)].map(([, name = '']) => name))].toSorted();
-/** That one of three is never met among so many has a chance of 10^-5. */
+/** The number of requests. The chance that one of three Pods gets none of them is 10^-5. */
 const DRAWS = 30;
-/** Where who was not met is asked for again. */
+/** The number of requests per attempt where the test retries until every Pod has responded. */
 const DRAWS_AGAIN = 12;
-/** After so much silence a link counts as cut. */
+/** The time without a response after which a link counts as cut. */
 const CUT_MS = 1500;
 
 class World {
@@ -67,7 +71,7 @@ class World {
     this.machines = machines;
   }
 
-  /** The Pods that are not ending, by the names of their machines; all are ready. */
+  /** Returns the Pods that are not terminating, keyed by machine name. All of them must be ready. */
   async pods(): Promise<Map<string, Pod>> {
     const { stdout } = await this.machines.kubectl('get', 'pods', '-l', 'app=web', '-o', 'json');
     const { items } = JSON.parse(stdout) as { items: Pod[] };
@@ -81,7 +85,7 @@ class World {
     return found;
   }
 
-  /** A ready Pod on each machine. */
+  /** Waits for a ready Pod on each machine. */
   async started(): Promise<void> {
     await eventually('a Pod on each machine', 60_000, async () => {
       await this.machines.kubectl('rollout', 'status', 'daemonset/web', '--timeout=60s');
@@ -99,7 +103,7 @@ class World {
     return (await this.podOn(machine)).status?.podIP ?? '';
   }
 
-  /** From inside the network of the Pod of a machine. */
+  /** Sends requests from inside the network of a machine's Pod, and returns the responders. */
   async ask(from: Machine, url: string, { count = 1, timeoutMs = 10_000 } = {}): Promise<string[]> {
     const [container] = await from.containers();
     if (!container) throw new Error(`no container runs on ${from.name}`);
@@ -108,7 +112,7 @@ class World {
     return answersOf(answer.stdout);
   }
 
-  /** Who answers at the Service, asked from every machine. */
+  /** Checks from every machine that exactly the Pods of the machines in `by` respond at the Service. */
   async served(by: readonly Machine[]): Promise<void> {
     const want = by.map(({ name }) => name).join();
     for (const from of by)
@@ -178,7 +182,7 @@ async function deaths(t: ExecutionContext, world: World): Promise<void> {
   t.is((await world.podOn(two)).status?.containerStatuses?.[0]?.restartCount, 0);
 }
 
-/** Whatever comes, in any order; each fault ends before the next. */
+/** Injects random faults in random order. Each fault ends before the next begins. */
 async function randomFaults(t: ExecutionContext, world: World, seconds: number): Promise<void> {
   const seed = Number(process.env['KONTIKI_MACHINES_SEED'] ?? Date.now() % 1e6);
   t.log(`KONTIKI_MACHINES_SEED=${seed}`);
@@ -230,7 +234,10 @@ async function randomFaults(t: ExecutionContext, world: World, seconds: number):
   }
 }
 
-/** `kontiki down` on each machine takes everything with it, also where the node is dead and its containers run. */
+/**
+ * Checks that `kontiki down` removes everything from each machine, even where the node is dead and its containers still
+ * run.
+ */
 async function leavesNothing(t: ExecutionContext, { machines }: World): Promise<void> {
   const left = `docker ps -aq; ip -o link | grep -oE ' k[tvw][0-9a-f]+'; nft list tables | grep kontiki; ip route show proto 75
     grep -o "$HOME/[^ ]*/runtime/[^ ]*" /proc/mounts; true`;
@@ -242,9 +249,9 @@ async function leavesNothing(t: ExecutionContext, { machines }: World): Promise<
 
 const missing = whyNoMachines();
 needs(missing ?? 'machines', missing === undefined, { serial: true })(
-  'three machines are one network, whatever is cut, killed or switched off',
+  'Pods and Services work across three machines through cut links, killed processes and a powered-off machine',
   async (t) => {
-    // The test below asks for metrics and logs.
+    // Telemetry is off here. The next test covers metrics and logs.
     const machines = await createMachines({ settings: { network: { ipv6: IPV6 }, telemetry: false } });
     const world = new World(machines);
     try {
@@ -286,7 +293,10 @@ metadata: { name: high }
 spec: { selector: { app: web }, ports: [{ port: 8090, targetPort: 8080 }] }
 `;
 
-/** kubectl at the address of an agent, which the certificates of servers name; a withdrawn kubeconfig ends there, too. */
+/**
+ * Checks kubectl through an agent's address, which the servers' certificates include. A revoked kubeconfig is rejected
+ * there too.
+ */
 async function asksAgent(t: ExecutionContext, machines: Machines, agent: Machine): Promise<void> {
   const { kubectl, kontiki } = machines;
   const at = [`--server=https://${agent.ip}:6443`];
@@ -301,7 +311,7 @@ async function asksAgent(t: ExecutionContext, machines: Machines, agent: Machine
   t.regex(name, /^pod\/web-/);
   t.is((await kubectl(...at, 'exec', name.trim(), '--', 'sh', '-c', 'echo inside')).stdout, 'inside\n');
   t.is((await kubectl(...at, 'logs', name.trim())).code, 0);
-  // On a busy machine its Node object may be late for a moment.
+  // On a busy machine the agent's Node status may be briefly out of date.
   await untilTold(machines, 'the agent is ready', new RegExp(`^${agent.name} +agent +yes`, 'm'));
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-anna-'));
   try {
@@ -316,7 +326,7 @@ async function asksAgent(t: ExecutionContext, machines: Machines, agent: Machine
   }
 }
 
-/** The lines and metrics of an agent's Pods are found by a question to a server. */
+/** Checks that a query to a server finds the logs and metrics of an agent's Pods. */
 async function findsHistory({ kubectl, kontiki }: Machines, agent: Machine): Promise<void> {
   await eventually('the history of the agent', 60_000, async () => {
     const lines = (await kontiki('logs', '--search', 'listens on', '--node', agent.name)).stdout;
@@ -329,7 +339,7 @@ async function findsHistory({ kubectl, kontiki }: Machines, agent: Machine): Pro
 }
 
 needs(missing ?? 'machines', missing === undefined, { serial: true })(
-  'without rights Pods of other machines answer over the links between nodes, at their Services and at their own addresses; one machine is an agent',
+  'without root, Pods on other machines are reachable over node links by Service and by Pod IP, also on an agent',
   async (t) => {
     const machines = await createMachines({ count: 2, agents: 1, unprivileged: true });
     const [one, two] = machines.all as [Machine, Machine];
@@ -360,7 +370,7 @@ needs(missing ?? 'machines', missing === undefined, { serial: true })(
   },
 );
 
-/** `kontiki status` on the first machine, until it says so. */
+/** Repeats `kontiki status` on the first machine until its output matches `says`. */
 async function untilTold({ kontiki }: Machines, what: string, says: RegExp, withinMs = 60_000): Promise<string> {
   return await eventually(what, withinMs, async () => {
     const { stdout, stderr } = await kontiki('status');
@@ -396,7 +406,10 @@ async function lossyLinks(t: ExecutionContext, machines: Machines): Promise<void
   machines.heal();
 }
 
-/** A majority is lost for good: what is left begins anew, and the agents come back with what runs there. */
+/**
+ * Checks recovery after a majority is permanently lost: the remaining server starts the cluster anew, and the agents
+ * rejoin with their running Pods.
+ */
 async function beginsAnew(t: ExecutionContext, machines: Machines): Promise<void> {
   const [one, two, three, four] = machines.all as [Machine, Machine, Machine, Machine];
   const running = async (): Promise<string> => (await four.exec('pgrep', '-f', 'sleep 86399')).stdout;
@@ -423,21 +436,18 @@ spec:
 const isLong = Number(process.env['KONTIKI_MACHINES_SECONDS'] ?? 0) > 0;
 
 const long = isLong ? needs(missing ?? 'machines', missing === undefined, { serial: true }) : undefined;
-long?.(
-  'a year on five machines: a full disk, links that lose packets and a lost majority are told as they are',
-  async (t) => {
-    const machines = await createMachines({ count: 5, agents: 2, unprivileged: true, smallDiskMb: 400 });
-    try {
-      await machines.apply(SLEEPERS);
-      await untilTold(machines, 'three voters', /^3 voters: survives the loss of 1$/m);
-      await fullDisk(t, machines);
-      await lossyLinks(t, machines);
-      await beginsAnew(t, machines);
-    } catch (error) {
-      for (const machine of machines.all) t.log(`${machine.name}:\n${machine.log().slice(-3000)}`);
-      throw error;
-    } finally {
-      await machines.close();
-    }
-  },
-);
+long?.('on five machines, a full disk, lossy links and a lost majority are each reported accurately', async (t) => {
+  const machines = await createMachines({ count: 5, agents: 2, unprivileged: true, smallDiskMb: 400 });
+  try {
+    await machines.apply(SLEEPERS);
+    await untilTold(machines, 'three voters', /^3 voters: survives the loss of 1$/m);
+    await fullDisk(t, machines);
+    await lossyLinks(t, machines);
+    await beginsAnew(t, machines);
+  } catch (error) {
+    for (const machine of machines.all) t.log(`${machine.name}:\n${machine.log().slice(-3000)}`);
+    throw error;
+  } finally {
+    await machines.close();
+  }
+});

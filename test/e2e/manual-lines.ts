@@ -1,4 +1,4 @@
-/** Reads the commands of the manual's pages, for tests that type them word for word, and knows which of them no test has taken. */
+/** Reads commands from the manual for tests that run them verbatim, and tracks which commands no test has used. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '#test/support/lab.ts';
@@ -23,7 +23,7 @@ export class Manual {
     return commands;
   }
 
-  /** A command that stands in the running text below a heading, by its beginning. */
+  /** Finds a command by its beginning in the running text below a heading. */
   inText(page: string, heading: string, start: string): string {
     const spans = [...this.#section(page, heading).matchAll(/`([^`\n]+)`/g)].map(([, span = '']) => span);
     const found = spans.find((span) => span.startsWith(start));

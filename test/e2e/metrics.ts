@@ -1,6 +1,7 @@
 /**
- * Each node keeps metrics, and any node answers for all; a user sees those of his namespace; a team's Prometheus scrapes the cluster
- * with the files of docs/metrics.md; an alert reaches a webhook.
+ * Checks that each node stores metrics and any node answers queries for all, that a user sees only their namespace's
+ * metrics, that a team's Prometheus can scrape the cluster with the files of docs/metrics.md, and that an alert reaches
+ * a webhook.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +14,7 @@ import { make, read } from './reads.ts';
 const PAGE = readFileSync(join(PROJECT, 'docs/metrics.md'), 'utf8');
 const HOOK_PORT = 18_131;
 const PROMETHEUS_PORT = 18_132;
-/** A page of metrics, on the port that it was given. */
+/** A program that serves metrics on the given port. */
 const PROGRAM = `
 require('node:http')
   .createServer((request, response) => response.end('# TYPE jobs_total counter\\njobs_total{kind="a"} 7\\n'))
@@ -35,7 +36,7 @@ const POD = {
     ],
   },
 };
-/** Prints what it is told. */
+/** A webhook receiver that prints what it receives. */
 const HOOK = `
 require('node:http')
   .createServer((request, response) => {
@@ -55,7 +56,7 @@ interface Found {
   data: { result: { metric: Record<string, string>; value: [number, string] }[] };
 }
 
-/** The file of the page that begins with its name. */
+/** Returns the YAML block of docs/metrics.md whose first line is a comment with this file name. */
 function fileOf(name: string): string {
   const found = PAGE.split('\n```').find((block) => block.startsWith(`yaml\n# ${name}\n`));
   if (found === undefined) throw new Error(`docs/metrics.md has no ${name}`);
@@ -67,7 +68,7 @@ async function query(lab: Lab, node: string, expression: string): Promise<Found[
   return (JSON.parse(await read(lab, path, { node })) as Found).data.result;
 }
 
-/** Changes these keys of the settings, which other stories have keys in, too. */
+/** Patches only the given keys of the telemetry ConfigMap, because other scenarios also have keys in it. */
 export async function setTelemetry(lab: Lab, data: Record<string, string | null>): Promise<Output> {
   const where = ['configmap', 'telemetry', '--namespace=kube-system'];
   await lab.kubectl('create', ...where);
@@ -136,7 +137,7 @@ async function scrapedByPrometheus(t: ExecutionContext, lab: Lab): Promise<void>
   const token = await eventually('the account has a token', 30_000, async () => (await read('token')) || undefined);
   writeFileSync(join(directory, 'token'), token);
   writeFileSync(join(directory, 'ca.crt'), await read(String.raw`ca\.crt`));
-  // As Grafana asks, with a form.
+  // Query with a form body, as Grafana does.
   const secure = ['--cacert', join(directory, 'ca.crt'), '-H', `Authorization: Bearer ${token}`];
   const form = ['-d', 'query=1+%2B+1', '-d', 'time=4', `https://127.0.0.1:${lab.port}/prometheus/api/v1/query`];
   t.regex((await lab.exec('curl', '-s', '-m', '10', ...secure, ...form)).stdout, /"result":\[4,"2"\]/);

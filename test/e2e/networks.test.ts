@@ -1,4 +1,7 @@
-/** Two machines in one subnet, started with `up --host` and `join`, in networks that are less kind than a plain switch. */
+/**
+ * Tests two machines in one subnet, started with `up --host` and `join`, in networks more restrictive than a plain
+ * switch.
+ */
 import { execFileSync } from 'node:child_process';
 import test, { type ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
@@ -6,14 +9,14 @@ import { canMakeNetns, createLabWithoutTurn, eventually, kubectlPath, type Lab }
 import { needs } from '#test/support/needs.ts';
 import { takeTurn } from '#test/support/turn.ts';
 
-/** Not by PATH, where a package of npm has a program called nft. */
+/** The programs are not looked up through PATH, where an npm package has a program called nft. */
 const [IP, NFT] = ['ip', 'nft'].map((name) => findProgram(name) ?? name) as [string, string];
 const canRun = canMakeNetns() && kubectlPath !== undefined && findProgram('nft') !== undefined;
 const withMachines = needs('root, network namespaces, nft and kubectl', canRun);
 const turn = canRun ? takeTurn() : undefined;
 test.after.always(async () => await (await turn)?.release());
 
-/** As EC2's source/destination check does. */
+/** Rules that drop packets with foreign addresses, as EC2's source/destination check does. */
 const CLOUD = `table netdev cloud { chain in { type filter hook ingress device eth0 priority 0;
   ip saddr != 192.0.2.0/24 drop; ip daddr != 192.0.2.0/24 drop; }; }`;
 
@@ -52,7 +55,7 @@ async function startBoth(t: ExecutionContext, [a, b]: [Lab, Lab], flags: { up?: 
   return { up: up.stdout, join: join.stdout };
 }
 
-/** Returns the address of the Pod, which has the name of its node. */
+/** Starts a Pod that is named after its node, and returns the Pod's IP. */
 async function podOn(a: Lab, nodeName: string): Promise<string> {
   await a.kubectl('run', nodeName, '--image=kontiki/demo', `--overrides=${JSON.stringify({ spec: { nodeName } })}`);
   await a.kubectl('wait', '--for=condition=Ready', `pod/${nodeName}`, '--timeout=300s');
@@ -61,7 +64,7 @@ async function podOn(a: Lab, nodeName: string): Promise<string> {
 
 const CURL = ['curl', '-fsS', '--noproxy', '*', '-m', '3'] as const;
 
-withMachines('in a cloud that drops the packets of Pods, the nodes change to the tunnel and say so', async (t) => {
+withMachines('in a cloud network that drops Pod packets, the nodes switch to the tunnel and report it', async (t) => {
   const [a, b] = await twoMachines(t);
   for (const lab of [a, b]) await must(lab, NFT, CLOUD);
   const { join } = await startBoth(t, [a, b], { join: ['--agent'] });
@@ -74,7 +77,7 @@ withMachines('in a cloud that drops the packets of Pods, the nodes change to the
   t.regex((await a.kontiki('status')).stdout, /^a, b use the tunnel/m);
   t.regex((await a.kontiki('net', 'why', 'b', 'a:8080')).stdout, /through the tunnel.*\npasses/);
 
-  // One direction only, and only what is large.
+  // Drop only large tunnel packets, and only in one direction.
   const drop = 'udp dport 4789 meta length > 1000 drop';
   await must(a, NFT, `table ip wall { chain in { type filter hook input priority 0; ${drop}; }; }`);
   const cause = /small packets get to the Pod network of \w and back, but none of 1450 bytes/;
@@ -87,11 +90,14 @@ withMachines('in a cloud that drops the packets of Pods, the nodes change to the
   });
 });
 
-/** What firewalld forwards once the node's advice is followed: the range of the Pods, and what its own machine has translated. */
+/**
+ * What firewalld forwards once the node's advice is followed: traffic from the Pod range, and connections that this
+ * machine has translated (DNAT).
+ */
 const FIREWALLD = `table inet firewalld { chain filter_FORWARD { type filter hook forward priority 10;
   ct state established,related accept; ct status dnat accept; ip saddr 10.200.0.0/16 accept; reject with icmpx admin-prohibited; }; }`;
 
-withMachines('beside a VPN and behind firewalld, a node port leads to a Pod of the other machine', async (t) => {
+withMachines('with VPN routes and firewalld, a node port reaches a Pod on the other machine', async (t) => {
   const [a, b] = await twoMachines(t);
   for (const range of ['0.0.0.0/1', '128.0.0.0/1', '10.0.0.0/8'])
     await must(a, IP, 'route', 'add', range, 'via', '192.0.2.254');

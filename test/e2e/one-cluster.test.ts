@@ -1,6 +1,6 @@
 /**
- * What harms no node shares a cluster of three, at the same time: to start one costs more than most of these stories, and each of them
- * mostly waits. So their objects have names of their own.
+ * Scenarios that harm no node run concurrently in one shared three-node cluster, because starting a cluster costs more
+ * than most scenarios and they mostly wait. Their objects therefore need distinct names.
  */
 import test, { type ExecutionContext } from 'ava';
 import { canMakeNetns, createLab, isRoot, kubectlPath, type Lab } from '#test/support/lab.ts';

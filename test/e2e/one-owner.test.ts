@@ -1,4 +1,7 @@
-/** What keeps a node with one owner and one cluster, as far as it shows without systemd. installed.long.test.ts has the rest. */
+/**
+ * Tests of the safeguards that keep a node with one owner and in one cluster, as far as they work without systemd.
+ * installed.long.test.ts covers the rest.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -26,7 +29,7 @@ async function failedScheduleChangesNothing(t: ExecutionContext, kontiki: Lab['t
 }
 
 needs('root, for namespaces', canMakeNetns())(
-  "commands find the machine's node, doctor examines it while it is stopped, and its empty directory founds no cluster",
+  "commands find the machine's node, doctor examines it while stopped, and an emptied data directory starts no new cluster",
   async (t) => {
     t.timeout(900_000);
     const lab = await createQuickLab({ runtime: 'process' });
@@ -73,7 +76,7 @@ needs('root, for namespaces', canMakeNetns())(
     t.regex(doctor.stdout, /^this machine\n[^]*✘ address +this machine no longer has the address 192\.0\.2\.77/);
     t.regex(doctor.stdout, /✘ node +this machine's node is not running/);
 
-    // As in the middle of `join --anew`, when a supervisor with other settings starts the node.
+    // Simulate a supervisor that starts the node with other settings in the middle of `join --anew`.
     const others = join(lab.data, 'others.yaml');
     for (const path of [file, others]) writeFileSync(path, settings);
     const undo = await prepareJoin({ directory, file }, 'server', { server: 'https://127.0.0.1:1', token: 'none' });

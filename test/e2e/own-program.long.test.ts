@@ -1,4 +1,4 @@
-/** docs/own-program.md, typed on three machines with engines of their own. The third is an agent. */
+/** Runs the commands of docs/own-program.md on three machines with their own engines. The third machine is an agent. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -11,7 +11,7 @@ const [access = '', first = '', second = '', rollBack = ''] = [...page.matchAll(
   ([, lines]) => lines,
 );
 
-/** The program prints its version and stays. */
+/** Returns a Dockerfile whose program prints its version and keeps running. */
 const dockerfile = (version: string): string =>
   `FROM scratch\nCOPY busybox /\nSTOPSIGNAL SIGKILL\nCMD ["/busybox","sh","-c","echo ${version}; exec /busybox sleep 3600"]\n`;
 
@@ -19,10 +19,10 @@ interface Team {
   machines: Machines;
   /** Runs lines in the folder of the program on the first machine, as the administrator or as `ci`. */
   shell: (user: 'admin' | 'ci', lines: string) => Promise<Output>;
-  /** The same for lines that must succeed. Returns their output. */
+  /** Like `shell`, for commands that must succeed. Returns their output. */
   type: (user: 'admin' | 'ci', lines: string) => Promise<string>;
   edit: (version: string) => void;
-  /** What a new Pod with this image prints on a machine. */
+  /** Runs a new Pod with this image on a machine, and returns its output. */
   printed: (machine: Machine, namespace: string, image: string) => Promise<string>;
 }
 

@@ -1,4 +1,4 @@
-/** Kontiki without a checkout: installed by npm and started by npx, or as one executable file. */
+/** Tests Kontiki without a checkout: installed by npm and started by npx, or as a single executable file. */
 import { execFile } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,7 +14,7 @@ import { isLong } from '../lab/sim/seeds.ts';
 const LIBRARY = '/lib/x86_64-linux-gnu/libatomic.so.1';
 
 needs('npm', npmPath !== undefined, { serial: true })(
-  'npm install, npx kontiki up: a cluster in that folder',
+  "after npm install, npx kontiki up starts a cluster in the project's folder",
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process', nodes: 1 });
@@ -25,7 +25,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
       t.true(version.stdout.startsWith(`kontiki ${VERSION}+${commit}, `), version.stdout + version.stderr);
       t.regex(version.stdout, /, node 26\./);
       if (isRoot && process.arch === 'x64') {
-        // As on a Debian without a compiler.
+        // Hide libatomic, which a Debian system without a compiler lacks.
         const hide = existsSync(LIBRARY) ? `mount --bind /dev/null ${realpathSync(LIBRARY)} && ` : '';
         const bare = await typed(`unshare --mount sh -c '${hide}node node_modules/kontiki/src/kontiki.js --version'`);
         t.is(bare.stdout, version.stdout, bare.stderr);
@@ -38,7 +38,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
       ];
       const used = await typed(`node -e "${library.join('; ')}"`);
       t.regex(used.stdout, /^https:\/\/127\.0\.0\.1:\d+\n$/, used.stderr);
-      // It costs half a second more than what it runs, so it starts one command for all.
+      // npx adds half a second to each command, so only this one command goes through it.
       const up = await typed(`npx kontiki up --detach --nodes 1 --runtime process --port ${lab.port}`);
       t.is(up.code, 0, up.stdout + up.stderr);
       t.true(existsSync(join(app, '.kontiki/kubeconfig')), 'in the folder of the user');
@@ -61,16 +61,17 @@ needs('npm', npmPath !== undefined, { serial: true })(
 );
 
 needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { serial: true })(
-  'npm run build: one file that runs a cluster where nothing else is installed, a Debian package and an image',
+  'npm run build produces a single executable that runs a cluster on a bare machine, a Debian package and an image',
   async (t) => {
     t.timeout(900_000);
     const lab = await createLab({ runtime: 'process', nodes: 1 });
     const file = `kontiki-linux-${process.arch}`;
-    // As on a bare machine: the file finds neither Node nor this checkout.
+    // Simulate a bare machine, on which the executable finds neither Node.js nor this checkout.
     const bare = `env -i HOME=${lab.data} PATH=/usr/sbin:/usr/bin:/sbin:/bin KONTIKI_PROGRAM=${lab.data}/program`;
     const typed = (line: string): Promise<Output> => lab.exec('sh', '-c', `cd ${lab.data} && ${line}`);
     try {
-      // As it is released, npm brings the packages, and all is compressed: minutes.
+      // A full release build installs packages with npm and compresses everything, which takes minutes. Only long runs
+      // do that.
       const build = ['.build/build.ts', process.arch, ...(isLong ? [] : ['--quick']), '--into', lab.data];
       await promisify(execFile)(process.execPath, build, { cwd: PROJECT, env: { ...process.env, MAKE: 'false' } });
       const version = await typed(`${bare} ./${file} --version`);
@@ -80,7 +81,7 @@ needs('npm on Linux', npmPath !== undefined && process.platform === 'linux', { s
       t.true(up.stdout.includes(`./${file} status --data `), up.stdout);
       t.regex((await typed(`${bare} ./${file} status --data own`)).stdout, /^leader n1/);
       t.is((await typed(`${bare} ./${file} down --data own`)).code, 0);
-      // The client of Docker is in the file, and says that no engine listens there.
+      // The Docker client is bundled in the executable, and reports that no engine listens at that address.
       const engine = `${bare} DOCKER_HOST=unix://${lab.data}/none ./${file} server --data other --name o --runtime docker`;
       t.regex((await typed(`${engine} --port ${lab.port}`)).stderr, /no Docker engine answers at unix:/);
 

@@ -1,15 +1,15 @@
 /**
- * What Kubernetes' conformance tests of nodes and storage look at inside a container, as Pods that run once: each container
- * leaves what it sees as its last words, and `says` is what that has to be. Tests of one kind share a Pod.
+ * Run-once Pods that check what Kubernetes' node and storage conformance tests check inside a container. Each container
+ * writes what it sees to its termination message, which must equal `says`. Checks of one kind share a Pod.
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 
 export interface Check extends Partial<Container> {
-  /** A shell script; its output is told. */
+  /** A shell script whose output becomes the termination message. */
   run?: string;
   says?: string;
-  /** Not 0. */
+  /** The expected exit code, if it is not 0. */
   exits?: number;
 }
 
@@ -20,7 +20,7 @@ export interface PodCase {
 }
 
 const IDS = 'echo $(id -u):$(id -g)';
-/** Mode, owner, group and content of a file. */
+/** Returns a script that prints the mode, owner, group and content of files. */
 const show = (...paths: string[]): string =>
   paths.map((path) => `stat -Lc '%a %u:%g' ${path}; cat ${path}; echo`).join('; ');
 const field = (name: string, fieldPath: string): object => ({ name, valueFrom: { fieldRef: { fieldPath } } });
@@ -111,7 +111,7 @@ export const CASES: Record<string, PodCase> = {
           { prefix: '1-$_', secretRef: { name: 'secret' } },
           { configMapRef: { name: 'none', optional: true } },
         ],
-        // The shell hands on only what it could have named itself.
+        // The shell passes on only variables with valid shell names, so the others are read from /proc.
         run: `echo $COLOR $PASSWORD \${NONE-unset} $color; tr '\\0' '\\n' < /proc/$$$$/environ | grep -E '^(1-|some)'`,
         says: 'red hidden unset red\nsome.file=line 1\n1-$_password=hidden',
       },
@@ -194,7 +194,7 @@ export const CASES: Record<string, PodCase> = {
           'Read-only\ndeep\n..data/color',
         ].join('\n'),
       },
-      // One file over another, and a directory of a volume.
+      // Mounts a single file over another file, and a subdirectory of a volume.
       'sub-paths': {
         env: [field('POD_NAME', 'metadata.name')] as never,
         volumeMounts: [
@@ -336,7 +336,8 @@ export const CASES: Record<string, PodCase> = {
       },
       killed: { command: ['sh', '-c', 'sh -c "kill -9 \\$$$$"; exit $?'], says: '', exits: 137 },
       'out-of-memory': {
-        // Only a node that may read the kernel's log learns of a kill right after the start.
+        // The program waits before it allocates, because a kill right after the start is only detected by a node that
+        // can read the kernel log.
         command: ['node', '-e', 'const all = []; setTimeout(() => { for (;;) all.push(Buffer.alloc(1e7, 1)); }, 2000)'],
         resources: { limits: { memory: '48Mi' } },
         says: '',
@@ -373,7 +374,8 @@ export const CASES: Record<string, PodCase> = {
       },
     },
   },
-  // As Fluent Bit, Promtail and Filebeat mount it. Where the engine's files have a disk of their own, they are links into that.
+  // Mounts /var/log as Fluent Bit, Promtail and Filebeat do. If the engine's files are on a separate disk, the logs are
+  // symbolic links into that disk.
   collector: {
     spec: { volumes: [{ name: 'log', hostPath: { path: '/var/log' } }] },
     checks: {

@@ -1,9 +1,9 @@
-/** Pods whose lives the tests of pods.test.ts follow. */
+/** Pods whose lifecycles the tests in pods.test.ts follow. */
 import { pauseImage } from '#src/drivers/engines/pause-image.ts';
 
 const container = (run: string): string => `name: c, image: kontiki/demo, command: [sh, -c, '${run}']`;
 const FOREVER = 'exec sleep 31415';
-/** The first process of a container is not ended by a signal that it does not heed. */
+/** The script traps SIGTERM, because a container's first process ignores signals that it has no handler for. */
 const ENDS = 'trap exit TERM; while :; do sleep 0.2; done';
 /** The smallest image that every node has. */
 const { reference: SMALL } = await pauseImage();
@@ -23,11 +23,11 @@ const MOUNTED = 'volumeMounts: [{ name: data, mountPath: /data }]';
 const note = (word: string): string => `printf "${word} " >> /data/log`;
 const TELL = 'cat /data/log > /dev/termination-log';
 
-/** One container each; all share a network. */
+/** Returns one container with the given probes. All these containers share one Pod network. */
 const probed = (name: string, run: string, probes: string): string =>
   `    - { name: ${name}, image: kontiki/demo, command: [sh, -c, '${run}'], ${probes} }`;
 const often = 'periodSeconds: 1, failureThreshold: 1';
-/** On a busy machine a command takes its time. */
+/** A long probe timeout, because commands are slow on a busy machine. */
 const patient = 'periodSeconds: 1, timeoutSeconds: 60';
 
 export const PODS = [
@@ -163,7 +163,7 @@ const ask = (word: string): string => `{ host: 127.0.0.1, port: 18080, path: /${
 const say = (word: string): string =>
   `{ exec: { command: [sh, -c, 'wget -qO- http://$LISTENER_SERVICE_HOST:8080/${word}'] } }`;
 
-/** Once `listener` hears. */
+/** Pods that are created once the Pod `listener` accepts requests. */
 export const LATER_PODS = pod(
   'hooked',
   `

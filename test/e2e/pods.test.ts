@@ -1,6 +1,6 @@
 /**
- * What Kubernetes' conformance tests of nodes and storage check, on real containers: one cluster, all Pods at once, and each
- * test looks at its own.
+ * Runs the checks of Kubernetes' node and storage conformance tests on real containers. All Pods run at once in one
+ * cluster, and each test inspects its own.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ const each = needs('root, network namespaces, kubectl and a Docker engine', canR
 let lab: Lab;
 let newest: Promise<Map<string, Pod>> | undefined;
 
-/** One question for all that wait. */
+/** Lists the Pods with one request that all waiting tests share. */
 async function pods(): Promise<Map<string, Pod>> {
   newest ??= podsOf(lab)
     .then((found) => new Map(found.map((pod) => [pod.metadata.name ?? '', pod])))
@@ -61,7 +61,7 @@ if (canRun)
     const up = await lab.up();
     t.is(up.code, 0, up.stdout + up.stderr);
     t.is((await apply(...OBJECTS)).code, 0);
-    // Not applied: that would leave an annotation, which one of them shows.
+    // The Pods are not created with `kubectl apply`, which would add an annotation that one of them prints.
     const items = Object.entries(CASES).map(([name, one]) => podOfCase(name, one));
     const list = JSON.stringify({ apiVersion: 'v1', kind: 'List', items });
     const made = await lab.execWith(list, kubectlPath ?? '', 'create', '-f', '-');
@@ -72,7 +72,7 @@ if (canRun)
 test.after.always(async () => await lab?.close());
 
 for (const [name, { checks }] of Object.entries(CASES))
-  each(`inside a container: ${name}`, async (t) => {
+  each(`a container sees what Kubernetes specifies: ${name}`, async (t) => {
     t.timeout(600_000);
     const pod = await until(name, 'is over', isOver);
     for (const [check, { says, exits = 0 }] of Object.entries(checks)) {
@@ -85,7 +85,7 @@ for (const [name, { checks }] of Object.entries(CASES))
     t.is(pod.status?.phase, Object.values(checks).some(({ exits }) => exits) ? 'Failed' : 'Succeeded');
   });
 
-/** A claim with a device of this machine, and a Pod that reads it. */
+/** Returns a claim backed by a block device of this machine, and a Pod that reads it. */
 function blockObjects(path: string): object[] {
   const common = { accessModes: ['ReadWriteOnce'], volumeMode: 'Block', storageClassName: '' };
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'Exists' }];
@@ -112,7 +112,7 @@ function blockObjects(path: string): object[] {
 }
 
 if (existsSync('/dev/loop-control'))
-  each('a block volume is a device in its container', async (t) => {
+  each('a Block-mode volume appears as a device in its container', async (t) => {
     t.timeout(600_000);
     const file = join(lab.data, 'raw-device');
     writeFileSync(file, Buffer.alloc(2 ** 20, 'old '));
@@ -123,7 +123,7 @@ if (existsSync('/dev/loop-control'))
     t.is(lastWords(pod, 'c'), 'old new');
   });
 
-each('restart policies: always, after a failure, never', async (t) => {
+each('restartPolicy Always restarts a completed container, and OnFailure restarts only a failed one', async (t) => {
   t.timeout(600_000);
   const always = await until('always', 'runs again', (pod) => {
     const { restartCount = 0, ready } = statusOf(pod, 'c') ?? {};
@@ -135,7 +135,7 @@ each('restart policies: always, after a failure, never', async (t) => {
   t.like(statusOf(onFailure, 'c'), { restartCount: 1, lastState: { terminated: { exitCode: 1, reason: 'Error' } } });
 });
 
-each('init containers run in order, beside their sidecar, which ends last', async (t) => {
+each('init containers run in order alongside a sidecar container, which stops last', async (t) => {
   t.timeout(600_000);
   const pod = await until('init', 'is over', isOver);
   t.is(pod.status?.phase, 'Succeeded');
@@ -143,33 +143,39 @@ each('init containers run in order, beside their sidecar, which ends last', asyn
   t.is(lastWords(pod, 'side'), 'first side second main over');
 });
 
-each('an init container that fails ends its Pod, or is tried again, and nothing after it starts', async (t) => {
-  t.timeout(600_000);
-  const never = await until('init-fails', 'is over', isOver);
-  t.is(never.status?.phase, 'Failed');
-  t.like(statusOf(never, 'c')?.state, { waiting: { reason: 'PodInitializing' } });
-  const always = await until('init-retries', 'is tried again', (pod) => (statusOf(pod, 'i')?.restartCount ?? 0) > 0);
-  t.is(always.status?.phase, 'Pending');
-  t.is(conditionOf(always, 'Initialized'), 'False');
-  t.like(statusOf(always, 'c')?.state, { waiting: { reason: 'PodInitializing' } });
-});
+each(
+  'a failing init container fails its Pod or is retried, depending on restartPolicy, and later containers do not start',
+  async (t) => {
+    t.timeout(600_000);
+    const never = await until('init-fails', 'is over', isOver);
+    t.is(never.status?.phase, 'Failed');
+    t.like(statusOf(never, 'c')?.state, { waiting: { reason: 'PodInitializing' } });
+    const always = await until('init-retries', 'is tried again', (pod) => (statusOf(pod, 'i')?.restartCount ?? 0) > 0);
+    t.is(always.status?.phase, 'Pending');
+    t.is(conditionOf(always, 'Initialized'), 'False');
+    t.like(statusOf(always, 'c')?.state, { waiting: { reason: 'PodInitializing' } });
+  },
+);
 
-each('probes: who fails is started again or not ready, who answers is left alone', async (t) => {
-  t.timeout(600_000);
-  const restarted = ['file', 'closed-port', 'grpc', 'status'];
-  const pod = await until('probed', 'failing ones are restarted', (seen) =>
-    restarted.every((name) => (statusOf(seen, name)?.restartCount ?? 0) > 0),
-  );
-  const well = ['well', 'well-tcp', 'well-exec', 'started'];
-  const later = await until('probed', 'the others are ready', (seen) =>
-    well.every((name) => statusOf(seen, name)?.ready === true),
-  );
-  for (const name of well) t.is(statusOf(later, name)?.restartCount, 0, name);
-  t.like(statusOf(pod, 'never-ready'), { restartCount: 0, ready: false, started: true });
-  t.is(conditionOf(pod, 'Ready'), 'False');
-});
+each(
+  'a container with a failing probe is restarted or not ready, and one with passing probes is left alone',
+  async (t) => {
+    t.timeout(600_000);
+    const restarted = ['file', 'closed-port', 'grpc', 'status'];
+    const pod = await until('probed', 'failing ones are restarted', (seen) =>
+      restarted.every((name) => (statusOf(seen, name)?.restartCount ?? 0) > 0),
+    );
+    const well = ['well', 'well-tcp', 'well-exec', 'started'];
+    const later = await until('probed', 'the others are ready', (seen) =>
+      well.every((name) => statusOf(seen, name)?.ready === true),
+    );
+    for (const name of well) t.is(statusOf(later, name)?.restartCount, 0, name);
+    t.like(statusOf(pod, 'never-ready'), { restartCount: 0, ready: false, started: true });
+    t.is(conditionOf(pod, 'Ready'), 'False');
+  },
+);
 
-each('hooks are called after the start and before the end, and a Pod of a hostPort hears them', async (t) => {
+each('postStart and preStop hooks run by exec and HTTP, and their requests reach a Pod with a hostPort', async (t) => {
   t.timeout(600_000);
   await until('listener', 'is ready', (pod) => conditionOf(pod, 'Ready') === 'True');
   t.is((await lab.apply(LATER_PODS)).code, 0);
@@ -179,7 +185,7 @@ each('hooks are called after the start and before the end, and a Pod of a hostPo
   t.deepEqual(heard.toSorted(), ['start-exec', 'start-http', 'stop-exec', 'stop-http']);
 });
 
-each('a readiness gate opens with its condition', async (t) => {
+each("a Pod with a readiness gate becomes Ready only when the gate's condition is true", async (t) => {
   t.timeout(600_000);
   const closed = await until('gated', 'runs', (pod) => conditionOf(pod, 'ContainersReady') === 'True');
   t.is(conditionOf(closed, 'Ready'), 'False');
@@ -189,45 +195,51 @@ each('a readiness gate opens with its condition', async (t) => {
   await until('gated', 'is ready', (pod) => conditionOf(pod, 'Ready') === 'True');
 });
 
-each('a deadline that is set later ends the Pod', async (t) => {
+each('setting activeDeadlineSeconds on a running Pod fails it with DeadlineExceeded', async (t) => {
   t.timeout(600_000);
   await until('late', 'runs', (pod) => conditionOf(pod, 'Ready') === 'True');
   t.is((await lab.kubectl('patch', 'pod', 'late', '-p', '{"spec":{"activeDeadlineSeconds":1}}')).code, 0);
   t.like((await until('late', 'is over', isOver)).status, { phase: 'Failed', reason: 'DeadlineExceeded' });
 });
 
-each('volumes follow their sources: one that comes, one that changes, one that goes', async (t) => {
-  t.timeout(600_000);
-  const seen = async (): Promise<string> =>
-    (await lab.kubectl('exec', 'live', '--', 'sh', '-c', 'cat /down/labels; echo; cat /all/* 2>/dev/null; ls /gone'))
-      .stdout;
-  await until('live', 'runs', (pod) => conditionOf(pod, 'Ready') === 'True');
-  t.is(await seen(), 'state="old"\nold\nkey\n');
-  const config = (name: string, value: string): object => ({
-    apiVersion: 'v1',
-    kind: 'ConfigMap',
-    metadata: { name },
-    data: { [name]: value },
-  });
-  t.is((await apply(config('changing', 'new\n'), config('coming', 'here\n'))).code, 0);
-  t.is((await lab.kubectl('delete', 'secret', 'going')).code, 0);
-  t.is((await lab.kubectl('label', 'pod', 'live', 'state=new', '--overwrite')).code, 0);
-  await eventually('all of them', DEADLINE_MS, async () => (await seen()) === 'state="new"\nnew\nhere\n');
-});
+each(
+  "a running Pod's volumes are updated when a ConfigMap is created or changed, a Secret is deleted or a label changes",
+  async (t) => {
+    t.timeout(600_000);
+    const seen = async (): Promise<string> =>
+      (await lab.kubectl('exec', 'live', '--', 'sh', '-c', 'cat /down/labels; echo; cat /all/* 2>/dev/null; ls /gone'))
+        .stdout;
+    await until('live', 'runs', (pod) => conditionOf(pod, 'Ready') === 'True');
+    t.is(await seen(), 'state="old"\nold\nkey\n');
+    const config = (name: string, value: string): object => ({
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      metadata: { name },
+      data: { [name]: value },
+    });
+    t.is((await apply(config('changing', 'new\n'), config('coming', 'here\n'))).code, 0);
+    t.is((await lab.kubectl('delete', 'secret', 'going')).code, 0);
+    t.is((await lab.kubectl('label', 'pod', 'live', 'state=new', '--overwrite')).code, 0);
+    await eventually('all of them', DEADLINE_MS, async () => (await seen()) === 'state="new"\nnew\nhere\n');
+  },
+);
 
-each('what a Pod waits for may come later, and what cannot be is said', async (t) => {
-  t.timeout(600_000);
-  const reasonOf = (pod: Pod): string | undefined => statusOf(pod, 'c')?.state?.waiting?.reason;
-  await until('waits', 'says so', (pod) => reasonOf(pod) === 'CreateContainerConfigError');
-  await until('waits-path', 'says so', (pod) => reasonOf(pod) === 'CreateContainerConfigError');
-  t.is((await lab.kubectl('create', 'configmap', 'late', '--from-literal=key=value')).code, 0);
-  t.is((await lab.kubectl('annotate', 'pod', 'waits-path', 'path=good', '--overwrite')).code, 0);
-  await until('no-image', 'says so', (pod) => reasonOf(pod) === 'ErrImageNeverPull');
-  await until('bad-image', 'says so', (pod) => reasonOf(pod) === 'InvalidImageName');
-  const unsafe = await until('unsafe', 'is rejected', isOver);
-  t.like(unsafe.status, { phase: 'Failed', reason: 'SysctlForbidden' });
-  for (const name of ['waits', 'waits-path']) t.is((await until(name, 'is over', isOver)).status?.phase, 'Succeeded');
-});
+each(
+  'a Pod starts once its missing configuration appears, and a Pod that cannot start reports the reason',
+  async (t) => {
+    t.timeout(600_000);
+    const reasonOf = (pod: Pod): string | undefined => statusOf(pod, 'c')?.state?.waiting?.reason;
+    await until('waits', 'says so', (pod) => reasonOf(pod) === 'CreateContainerConfigError');
+    await until('waits-path', 'says so', (pod) => reasonOf(pod) === 'CreateContainerConfigError');
+    t.is((await lab.kubectl('create', 'configmap', 'late', '--from-literal=key=value')).code, 0);
+    t.is((await lab.kubectl('annotate', 'pod', 'waits-path', 'path=good', '--overwrite')).code, 0);
+    await until('no-image', 'says so', (pod) => reasonOf(pod) === 'ErrImageNeverPull');
+    await until('bad-image', 'says so', (pod) => reasonOf(pod) === 'InvalidImageName');
+    const unsafe = await until('unsafe', 'is rejected', isOver);
+    t.like(unsafe.status, { phase: 'Failed', reason: 'SysctlForbidden' });
+    for (const name of ['waits', 'waits-path']) t.is((await until(name, 'is over', isOver)).status?.phase, 'Succeeded');
+  },
+);
 
 each('an ephemeral container sees the processes of its target', async (t) => {
   t.timeout(600_000);
@@ -244,7 +256,7 @@ each('an ephemeral container sees the processes of its target', async (t) => {
   for (const name of ['one', 'two']) t.regex(lastWords(pod, name), /^\/proc\/1\/cmdline/);
 });
 
-each('an image is a volume', async (t) => {
+each("an image volume is mounted read-only with the image's files", async (t) => {
   t.timeout(600_000);
   const pod = await until('image-volume', 'is over', isOver);
   t.is(lastWords(pod, 'c'), 'there\nread-only');

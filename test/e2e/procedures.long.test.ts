@@ -1,7 +1,8 @@
 /**
- * The procedures of docs/repair.md and docs/operations.md that remove or replace something, one after the other on three machines. A
- * program keeps files on a replicated and a local-path volume; after each procedure a new Pod must find all of them. It takes
- * minutes, so only `test:long` runs it. The upgrade begins with an earlier release from the history of this repository.
+ * Runs the procedures of docs/repair.md and docs/operations.md that remove or replace something, one after the other on
+ * three machines. A program keeps files on a replicated and a local-path volume, and after each procedure a new Pod
+ * must find all of them. This takes minutes, so only `test:long` runs it. The upgrade starts from an earlier release in
+ * this repository's history.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
@@ -18,7 +19,7 @@ const EARLIER = '6e15595e';
 const PORTS: Record<string, number> = { a: 6443, b: 6543, c: 6643 };
 const claim = (name: string, className: string): string =>
   `{ metadata: { name: ${name}, annotations: { kontiki/backup: files } }, spec: { storageClassName: ${className}, accessModes: [ReadWriteOnce], resources: { requests: { storage: 32Mi } } } }`;
-/** It runs on b, which therefore has the directory and one of the two copies. */
+/** The workload runs on b, which therefore holds the local-path directory and one of the two volume copies. */
 const SHOP = `
 apiVersion: v1
 kind: Namespace
@@ -39,7 +40,10 @@ spec:
         - { name: c, image: host, command: [sleep, '100000'], volumeMounts: [{ name: data, mountPath: /data }, { name: files, mountPath: /files }] }
   volumeClaimTemplates: [${claim('data', 'replicated')}, ${claim('files', 'local-path')}]
 `;
-/** Appends numbered lines to a file that Pods of several nodes share, and logs each when it is on the disks. */
+/**
+ * Returns a Pod that appends numbered lines to a file shared by Pods of several nodes, and logs each line once it is on
+ * disk.
+ */
 const adder = (node: string): string => `
 apiVersion: v1
 kind: Pod
@@ -105,7 +109,10 @@ class Site {
     await this.on(name, 'join', await this.target(), ...this.flagsOf(name), '--runtime', 'process');
   joinAnew = async (name: string): Promise<string> => await this.on(name, 'join', await this.target(), '--anew');
 
-  /** As the manual says for a machine without systemd: its containers and its volume process go on. */
+  /**
+   * Switches a machine to another release, as the manual describes for machines without systemd. Its containers and its
+   * volume process keep running.
+   */
   async switchOver(machine: string, release: 'earlier' | 'this'): Promise<void> {
     await this.on(machine, 'down', '--keep');
     this.earlier[release === 'earlier' ? 'add' : 'delete'](machine);
@@ -113,7 +120,7 @@ class Site {
     await this.healthy();
   }
 
-  /** Both Pods go on, without a restart or an error, and each finds the lines of the other. */
+  /** Checks that both Pods keep running without a restart or an error, and that each sees the other's lines. */
   async compareLines(after: string): Promise<void> {
     for (const [node, other] of [
       ['a', 'c'],
@@ -133,7 +140,7 @@ class Site {
     return (JSON.parse(await this.kontiki('volume', '--json')) as VolumesView).volumes;
   }
 
-  /** What an operator waits for before the next step. */
+  /** Waits until the voters and both volume copies are healthy, as an operator would before the next step. */
   async healthy(voters = 3): Promise<void> {
     await eventually(`${voters} voters, and two whole copies`, 90_000, async () => {
       const volume = (await this.volumes()).find((one) => one.claim === 'shop/data-db-0');
@@ -145,7 +152,10 @@ class Site {
     });
   }
 
-  /** With a block of zeros, which backups do not store, and an owner and mode of its own. */
+  /**
+   * Writes a file to both volumes. The file has a block of zeros, which backups do not store, and a non-default owner
+   * and mode.
+   */
   async write(): Promise<void> {
     const name = `file-${randomBytes(4).toString('hex')}`;
     const text = randomBytes(30_000).toString('hex') + '\0'.repeat(20_000);
@@ -158,7 +168,7 @@ class Site {
     this.files = [...this.files, `${name} 1000:2000 640 ${createHash('sha256').update(text).digest('hex')}`].toSorted();
   }
 
-  /** In a new Pod, so that the files come from the disks. */
+  /** Compares the files in a new Pod, so that they are read from disk. */
   async compare(after: string): Promise<void> {
     await eventually(
       'the Pod is deleted',
@@ -332,13 +342,13 @@ const PROCEDURES: Procedure[] = [
   },
 ];
 
-/** Each gets its name when it is whole. */
+/** Moves the volume directories by renaming, so each appears under its name only when it is complete. */
 function moveDirectories(from: string, to: string): void {
   mkdirSync(to, { recursive: true });
   for (const name of readdirSync(from)) if (name.startsWith('pvc-')) renameSync(join(from, name), join(to, name));
 }
 
-test('each procedure has its section in the manual', (t) => {
+test('each tested procedure has a section in the manual', (t) => {
   const headings = [...(pageOf('repair.md') + pageOf('operations.md')).matchAll(/^#+ (.*)$/gm)].map(
     ([, heading]) => heading,
   );
@@ -377,7 +387,7 @@ needs(missingHere() ?? 'root, FUSE and loop devices', canRun, { serial: true })(
 const hasEarlier = spawnSync('git', ['cat-file', '-e', `${EARLIER}^{commit}`], { cwd: PROJECT }).status === 0;
 
 needs(`root, FUSE, loop devices and the commit ${EARLIER}`, canRun && hasEarlier, { serial: true })(
-  'an upgrade and the way back lose no file of a replicated, a shared or a local-path volume, and no snapshot',
+  'an upgrade and a downgrade lose no snapshot and no file of a replicated, shared or local-path volume',
   async (t) => {
     t.timeout(1_800_000);
     const site = new Site(t, await createQuickLab({ runtime: 'process' }));
@@ -403,7 +413,7 @@ needs(`root, FUSE, loop devices and the commit ${EARLIER}`, canRun && hasEarlier
         await site.compare(`all have ${release} release`);
         t.log(`all have ${release} release`);
       }
-      // Neither of the copies that the earlier release has made stays.
+      // Replace both volume copies that the earlier release created.
       const { copies } = (await site.volumes()).find((one) => one.claim === 'shop/data-db-0')!;
       const [first, second] = copies.map(({ node }) => node) as [string, string];
       const third = Object.keys(PORTS).find((name) => name !== first && name !== second)!;

@@ -1,6 +1,7 @@
 /**
- * Questions to the API that cost next to nothing: one kubectl stays, as a proxy at a socket that is reached from outside of the lab's network.
- * Whatever is asked again and again until it is so should be asked here; a program each time takes the processor from what is waited for.
+ * Cheap API requests for tests. One long-running kubectl serves as a proxy on a socket that is reachable from outside
+ * the lab's network. Polling should use these functions, because starting a program for each poll takes CPU time from
+ * the work being waited for.
  */
 import { request } from 'node:http';
 import { join } from 'node:path';
@@ -11,10 +12,10 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { background, eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
 
 const ANSWER_MS_MAX = 30_000;
-/** For each lab, by the node that is asked; '' for any. */
+/** The kubectl proxies of each lab, keyed by target node. The key '' means any node. */
 const proxies = new WeakMap<Lab, Map<string, Promise<string>>>();
 
-/** Ends with the lab. */
+/** Starts a kubectl proxy, which exits when the lab closes. */
 async function startProxy(lab: Lab, node: string): Promise<string> {
   const socket = join(lab.data, `../reads${node}.sock`);
   const context = node === '' ? [] : [`--context=kontiki-${node}`];
@@ -28,7 +29,7 @@ interface By {
   as?: string;
 }
 
-/** The text at a path of the API: from any node or a certain one, as its administrator or as somebody else. */
+/** Reads an API path as text, from any node or a given one, as the administrator or as another user. */
 export const read = (lab: Lab, path: string, by: By = {}): Promise<string> => ask(lab, { path, ...by });
 
 async function ask(lab: Lab, { path, node = '', as, body }: By & { path: string; body?: object }): Promise<string> {
@@ -60,7 +61,10 @@ async function ask(lab: Lab, { path, node = '', as, body }: By & { path: string;
   });
 }
 
-/** Makes objects of built-in kinds, in the namespace `default` unless they name another. `kubectl apply` takes 0.2 s of processor time for it. */
+/**
+ * Creates objects of built-in kinds, in the namespace `default` unless they name another. `kubectl apply` would take
+ * 0.2 s of CPU time for that.
+ */
 export async function make(lab: Lab, yaml: string): Promise<void> {
   for (const document of parseAllDocuments(yaml)) {
     const body = document.toJS() as KubeObject;
@@ -81,5 +85,5 @@ export async function podsOf(lab: Lab, labels = ''): Promise<Pod[]> {
   return (await readObject<{ items: Pod[] }>(lab, path)).items;
 }
 
-/** What the only container of a Pod has written. */
+/** Returns the log of a Pod's only container. */
 export const logOf = (lab: Lab, pod: string): Promise<string> => read(lab, `${DEFAULT}/pods/${pod}/log`);

@@ -1,4 +1,7 @@
-/** Bad input: a message that names the field or setting, the value and the remedy; nothing half made, no node harmed. */
+/**
+ * Tests of bad input. The message names the field or setting, the value and the remedy. Nothing is left half created,
+ * and no node is harmed.
+ */
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -25,7 +28,7 @@ function listenOn(port: number): Promise<Server> {
   });
 }
 
-test.serial('the command line refuses what it cannot do, and leaves nothing behind', async (t) => {
+test.serial('the CLI rejects invalid commands and flags with a clear message, and leaves nothing behind', async (t) => {
   t.timeout(900_000);
   const lab = await createQuickLab({ runtime: 'process', hostNetwork: true });
   try {
@@ -81,46 +84,54 @@ test.serial('the command line refuses what it cannot do, and leaves nothing behi
   }
 });
 
-test.serial('a node that waits to join says so, and ends on a signal', async (t) => {
-  t.timeout(900_000);
-  const lab = await createLab({ runtime: 'process', hostNetwork: true });
-  try {
-    const joining = ['--join-server', `https://127.0.0.1:${lab.port}`, '--join-token', `kontiki1.${'0'.repeat(64)}.a`];
-    await refused(t, lab, ['server', '--name', 'b', ...joining.slice(0, 2)], 2, /--join-token is missing/);
-    await refused(t, lab, ['server', '--name', 'b', ...joining.slice(2)], 2, /--join-server is missing/);
-    const tokenFile = ['--join-token-file', join(lab.data, 'no-token')];
-    await refused(
-      t,
-      lab,
-      ['server', '--name', 'b', ...joining.slice(0, 2), ...tokenFile],
-      2,
-      /setting 'join\.tokenFile' is ".*no-token"; it cannot be read: ENOENT.*'npm run -s kontiki -- join-token' prints a token for it/,
-    );
-    t.false(existsSync(lab.data), 'nobody began a cluster');
-    const ports = ['--port', String(lab.port + 1)];
-    const node = background(
-      lab,
-      process.execPath,
-      MAIN,
-      'server',
-      '--data',
-      lab.data,
-      '--name',
-      'b',
-      ...ports,
-      ...joining,
-    );
-    await eventually('it waits', 20_000, async () => node.output().includes('cannot join yet; retrying'));
-    const processes = (await lab.exec('ps', '-eo', 'args')).stdout;
-    t.true(processes.includes('--join-token hidden'), 'everybody can see this');
-    t.false(processes.includes(joining[3] ?? ''), 'and not the token');
-    t.is(await node.end('SIGTERM'), 0, node.output());
-  } finally {
-    await lab.close();
-  }
-});
+test.serial(
+  'a node that is waiting to join reports that, hides its token from the process list, and exits on SIGTERM',
+  async (t) => {
+    t.timeout(900_000);
+    const lab = await createLab({ runtime: 'process', hostNetwork: true });
+    try {
+      const joining = [
+        '--join-server',
+        `https://127.0.0.1:${lab.port}`,
+        '--join-token',
+        `kontiki1.${'0'.repeat(64)}.a`,
+      ];
+      await refused(t, lab, ['server', '--name', 'b', ...joining.slice(0, 2)], 2, /--join-token is missing/);
+      await refused(t, lab, ['server', '--name', 'b', ...joining.slice(2)], 2, /--join-server is missing/);
+      const tokenFile = ['--join-token-file', join(lab.data, 'no-token')];
+      await refused(
+        t,
+        lab,
+        ['server', '--name', 'b', ...joining.slice(0, 2), ...tokenFile],
+        2,
+        /setting 'join\.tokenFile' is ".*no-token"; it cannot be read: ENOENT.*'npm run -s kontiki -- join-token' prints a token for it/,
+      );
+      t.false(existsSync(lab.data), 'nobody began a cluster');
+      const ports = ['--port', String(lab.port + 1)];
+      const node = background(
+        lab,
+        process.execPath,
+        MAIN,
+        'server',
+        '--data',
+        lab.data,
+        '--name',
+        'b',
+        ...ports,
+        ...joining,
+      );
+      await eventually('it waits', 20_000, async () => node.output().includes('cannot join yet; retrying'));
+      const processes = (await lab.exec('ps', '-eo', 'args')).stdout;
+      t.true(processes.includes('--join-token hidden'), 'everybody can see this');
+      t.false(processes.includes(joining[3] ?? ''), 'and not the token');
+      t.is(await node.end('SIGTERM'), 0, node.output());
+    } finally {
+      await lab.close();
+    }
+  },
+);
 
-test.serial('a node refuses settings that are wrong, naming the setting', async (t) => {
+test.serial('a node rejects invalid settings with an error that names the setting', async (t) => {
   t.timeout(900_000);
   const lab = await createLab({ runtime: 'process', hostNetwork: true });
   try {
@@ -143,11 +154,12 @@ test.serial('a node refuses settings that are wrong, naming the setting', async 
     const given = ['--config', file, '--data', lab.data];
     for (const [settings, message] of cases) {
       writeFileSync(file, JSON.stringify(settings));
-      // What `kontiki server` calls before it starts anything: a process for each mistake would load a whole server.
+      // Call the function that `kontiki server` runs before it starts anything. A process for each invalid setting
+      // would load a whole server each time.
       const error = await t.throwsAsync(startOf(given), { message });
       t.true(isFault(error, 'CONFIG_INVALID'));
     }
-    // Two that the node itself finds.
+    // These two errors are only detected by the starting node itself.
     writeFileSync(file, JSON.stringify({ ...base, ranges: { pods: '10.0.0.0/12', services: '10.8.0.0/16' } }));
     const overlap = /'ranges\.pods' \(10\.0\.0\.0\/12\) and 'ranges\.services' \(10\.8\.0\.0\/16\) overlap/;
     await refused(t, lab, ['server', '--config', file], 2, overlap);

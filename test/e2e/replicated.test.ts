@@ -1,6 +1,6 @@
 /**
- * A machine is lost with everything on it: the Pod of a StatefulSet goes on elsewhere, and so do the files that Pods of several nodes share,
- * with every line that was acknowledged.
+ * Tests the loss of a machine with all its data. A StatefulSet's Pod resumes on another machine, and files shared by
+ * Pods of several nodes stay available, with every acknowledged line.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
@@ -15,13 +15,16 @@ import type { VolumesView } from '#src/node/volumes.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 
 /**
- * Each line costs three nodes something, so the Pods write three a second. While this file exists, they write without a pause: a machine is lost in
- * the midst of it.
+ * The path of a flag file. Each line puts load on three nodes, so the Pods normally write three lines per second. While
+ * this file exists they write without pause, so that the machine is lost in the middle of a write.
  */
 const hurryOf = ({ data }: Lab): string => join(data, '../hurry');
 const pause = (lab: Lab): string => `[ -e ${hurryOf(lab)} ] || sleep 0.3`;
 
-/** Says how many lines it found, and whether one is missing between them; then writes on, and acknowledges what is on the disk. */
+/**
+ * Returns a program that prints how many lines it found and whether any is missing. It then keeps writing, and
+ * acknowledges each line once it is on disk.
+ */
 const programOf = (lab: Lab): string =>
   [
     'f=$KONTIKI_VOLUME_DATA/lines',
@@ -58,7 +61,7 @@ metadata: { name: lines }
 spec: { source: { persistentVolumeClaimName: data-db-0 } }
 `;
 const LOOK = `awk '$1 != NR { wrong = 1 } END { print NR, wrong + 0 }'`;
-/** A Pod that shows what its new volume began with. */
+/** Returns a Pod that prints the initial contents of its new volume. */
 const begunWith = (name: string, source: string): string => `
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -79,7 +82,9 @@ spec:
   volumes: [{ name: data, persistentVolumeClaim: { claimName: ${name} } }]
 `;
 
-/** The database goes on while its volume is copied, once from a snapshot and once as it is. */
+/**
+ * Checks that the database keeps running while its volume is copied, once from a snapshot and once as a direct clone.
+ */
 async function copies(t: ExecutionContext, lab: Lab): Promise<void> {
   await lab.apply(begunWith('restored', '{ apiGroup: snapshot.storage.k8s.io, kind: VolumeSnapshot, name: lines }'));
   await lab.apply(begunWith('cloned', '{ kind: PersistentVolumeClaim, name: data-db-0 }'));
@@ -92,7 +97,10 @@ async function copies(t: ExecutionContext, lab: Lab): Promise<void> {
   t.is((await lab.kubectl('delete', 'vs/lines', 'pod/restored', 'pod/cloned', 'pvc/restored', 'pvc/cloned')).code, 0);
 }
 
-/** While the database writes, its other copy goes to the third machine, with a snapshot: after the loss it has no other. */
+/**
+ * While the database writes, moves its second volume copy and a snapshot to the third machine. After the machine loss,
+ * that copy is the only one left.
+ */
 async function moveCopy(t: ExecutionContext, lab: Lab, writer: string): Promise<void> {
   const { volumes } = JSON.parse((await lab.kontiki('volume', '--json')).stdout) as VolumesView;
   const here = volumes.find(({ claim }) => claim === 'default/data-db-0')!.copies.map(({ node }) => node);
@@ -111,7 +119,7 @@ async function moveCopy(t: ExecutionContext, lab: Lab, writer: string): Promise<
   await lab.kubectl('uncordon', to, writer);
 }
 
-/** Two Pods add to one file. Each line that its Pod has acknowledged is on the disks. */
+/** Returns one of two Pods that append to the same file. Each line that a Pod has acknowledged is on disk. */
 const adder = (lab: Lab, name: string, node: string): string => `
 apiVersion: v1
 kind: Pod
@@ -133,7 +141,7 @@ metadata: { name: common }
 spec: { accessModes: [ReadWriteMany], storageClassName: replicated, resources: { requests: { storage: 32Mi } } }
 `;
 
-/** The last line that a program has acknowledged, from its log, which is left on a lost machine, too. */
+/** Returns the last line that a program acknowledged, from its log file, which is still readable for a lost machine. */
 function lastWritten({ data }: Lab, node: string, word = 'wrote'): number {
   const logs = join(data, node, 'logs/pods');
   const files = readdirSync(logs, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.log'));
@@ -141,11 +149,13 @@ function lastWritten({ data }: Lab, node: string, word = 'wrote'): number {
   return Math.max(0, ...[...text.matchAll(new RegExp(`${word} (\\d+)$`, 'gm'))].map(([, line]) => Number(line)));
 }
 
-/** Until the Pods of a lost machine are replaced; three nodes go on meanwhile. */
+/**
+ * Short timeouts, so that the Pods of a lost machine are replaced soon. The three nodes keep running during that wait.
+ */
 const SOON = { leaseRenewMs: 2000, nodeGraceMs: 6000, podEvictionMs: 2000 };
 
 needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefined)(
-  'a replicated volume and a shared one outlive their machine, and have every acknowledged line',
+  'a replicated volume and a shared volume survive the loss of their machine with every acknowledged line',
   async (t) => {
     t.timeout(900_000);
     const lab = await createQuickLab({ runtime: 'process', times: SOON });
@@ -170,7 +180,8 @@ needs(missingHere() ?? 'root, FUSE and loop devices', missingHere() === undefine
       await copies(t, lab);
       const left = ['n1', 'n2', 'n3'].find((name) => name !== lost)!;
       const added = (node: string): number => lastWritten(lab, node, 'added');
-      // Whoever uses a shared volume first has its files: the home is on the machine that is lost.
+      // The first node to use a shared volume becomes its file server, so the file server is on the machine that will
+      // be lost.
       t.is((await lab.apply(COMMON + '---' + adder(lab, 'first', lost))).code, 0);
       await eventually('the first Pod adds', 60_000, async () => await Promise.resolve(added(lost) > 0));
       t.is((await lab.apply(adder(lab, 'second', left))).code, 0);

@@ -1,4 +1,7 @@
-/** `kontiki report` of a real cluster, running and stopped: tar unpacks it, and no key, token or Secret is in its bytes. */
+/**
+ * Tests `kontiki report` on a real cluster, running and stopped. tar can unpack the archive, and it contains no key,
+ * token or Secret.
+ */
 import { appendFileSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -30,7 +33,7 @@ spec:
       lifecycle: { postStart: { exec: { command: [sh, -c, 'echo $word; exit 1'] } } }
 `;
 
-/** Pieces of every key and token of the cluster, found without the code under test. */
+/** Collects fragments of every key and token of the cluster, without using the code under test. */
 async function secretsOf(lab: Lab): Promise<{ whole: string[]; pieces: string[] }> {
   const textOf = (name: string): string => readFileSync(join(lab.data, name), 'utf8');
   const keys = ['n1/pki.json', 'n1/admin.json'].flatMap(
@@ -49,7 +52,7 @@ async function secretsOf(lab: Lab): Promise<{ whole: string[]; pieces: string[] 
   };
 }
 
-/** All files of the archive as one text. */
+/** Runs `kontiki report` and returns all files of the archive as one text. */
 async function report(t: ExecutionContext, lab: Lab, pieces: string[]): Promise<string> {
   const archive = join(dirname(lab.data), 'report.tar.gz');
   const { code, stdout, stderr } = await lab.kontiki('report', archive);
@@ -76,7 +79,7 @@ async function report(t: ExecutionContext, lab: Lab, pieces: string[]): Promise<
 }
 
 needs('root, network namespaces and kubectl', canMakeNetns() && kubectlPath !== undefined, { serial: true })(
-  'a report has versions, problems, settings and logs, and no secret, whether the cluster runs or not',
+  'kontiki report includes versions, problems, settings and logs but no secrets, whether the cluster is running or not',
   async (t) => {
     t.timeout(600_000);
     const lab = await createLab({ runtime: 'process', nodes: 1 });

@@ -1,13 +1,13 @@
 /**
- * A shop with a web server, a database and uploads is deleted, and comes back from the last backup with every row and file. Its volumes are
- * replicated ones; the second backup holds only what has changed since the first. The backups go to a bucket, whose server breaks off in the
- * first one. From a folder, another cluster gets the same shop.
+ * A shop with a web server, a database and uploads is deleted, and restored from the last backup with every row and
+ * file. Its volumes are replicated, and the second backup holds only the changes since the first. The backups go to an
+ * S3 bucket whose server fails during the first backup. Another cluster then restores the same shop from a folder.
  */
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { background, eventually, PROJECT, type Lab } from '#test/support/lab.ts';
 
-/** SQLite, each row on the disk before it is told. The program says first what it has found. */
+/** A SQLite program that reports each row only after it is on disk. At start it prints what it found. */
 const DATABASE = `
 const { DatabaseSync } = require('node:sqlite');
 const database = new DatabaseSync(process.env.KONTIKI_VOLUME_DATA + '/orders.db');
@@ -18,7 +18,7 @@ const insert = database.prepare('INSERT INTO orders VALUES (?, ?)');
 let id = last;
 setInterval(() => { id += 1; insert.run(id, 'order ' + id + ' of a sail'); console.log('sold', id); }, 300);
 `;
-/** Files with their checksum as their name. */
+/** A program that writes files named after their checksum. */
 const UPLOADS = `
 const { createHash, randomBytes } = require('node:crypto');
 const { readdirSync, readFileSync, writeFileSync, openSync, fsyncSync, closeSync } = require('node:fs');
@@ -101,7 +101,10 @@ spec:
           env: [{ name: GREETING, valueFrom: { secretKeyRef: { name: greeting, key: text } } }]
 `;
 
-/** Speaks S3, until it has taken so many files with content of volumes. It says what it takes. */
+/**
+ * An S3 server that fails after accepting a given number of files with volume content. It logs each file that it
+ * accepts.
+ */
 const BUCKET = `
 const { createRequire } = require('node:module');
 const S3rver = createRequire(process.env.PROJECT + 'package.json')('s3rver');
@@ -157,7 +160,7 @@ async function logOf(kubectl: Kubectl, what: string): Promise<string> {
   return (await kubectl('logs', '-n', 'shop', what, '--tail=-1')).stdout;
 }
 
-/** What the programs have found on their volumes. Returns the number of rows. */
+/** Checks what the programs found on their volumes. Returns the number of rows. */
 async function checkFound(t: ExecutionContext, kubectl: Kubectl): Promise<number> {
   const [, rows, last, check] = await eventually(
     'the database has looked',
@@ -233,7 +236,10 @@ export async function bringShopBack(t: ExecutionContext, lab: Lab): Promise<void
   server.stop();
 }
 
-/** From the last backup to a cluster that has never had a volume, and backs itself up to the same folder. */
+/**
+ * Restores the last backup into a cluster that has never had a volume and that writes its own backups to the same
+ * folder.
+ */
 export async function moveShop(t: ExecutionContext, lab: Lab): Promise<void> {
   const folder = folderOf(lab);
   const data = join(lab.data, '../other');
@@ -261,7 +267,7 @@ export async function moveShop(t: ExecutionContext, lab: Lab): Promise<void> {
   }
 }
 
-/** What comes after it in the same cluster shall not take these volumes for its own. */
+/** Removes the shop, so that later scenarios in the same cluster do not mistake its volumes for their own. */
 export async function closeShop(lab: Lab): Promise<void> {
   await lab.kubectl('delete', 'cm', 'backups', '-n', 'kube-system');
   await lab.kubectl('delete', 'namespace', 'shop', '--timeout=120s');

@@ -1,6 +1,7 @@
 /**
- * The ways in which old bytes return to a replicated volume, on three real nodes with ext4. After each, both copies must be equal byte
- * for byte, and a Pod on the affected machine must read every file. It takes minutes, so only `test:long` runs it.
+ * Tests the ways in which stale data can return to a replicated volume, on three real nodes with ext4. After each, both
+ * copies must be equal byte for byte, and a Pod on the affected machine must read every file. This takes minutes, so
+ * only `test:long` runs it.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
@@ -101,7 +102,7 @@ class Site {
     return (JSON.parse(await this.on('a', 'volume', '--json')) as VolumesView).volumes[0]!;
   }
 
-  /** What an operator waits for before the next step. */
+  /** Waits until both volume copies are in sync, as an operator would before the next step. */
   async inSync(): Promise<void> {
     await eventually('both copies are in sync', DEADLINE_MS, async () => {
       const volume = await this.volume();
@@ -129,25 +130,27 @@ class Site {
     );
   }
 
-  /** Adds a file, and returns once a later mark has hidden it from a partial resync. */
+  /**
+   * Adds a file, and returns once a later resync mark exists, so that a partial resync would no longer copy the file.
+   */
   async write(): Promise<void> {
     const file = `$KONTIKI_VOLUME_DATA/file-${this.#files++}`;
     this.hashes = await this.inPod(`head -c ${2 * MIB} /dev/urandom > ${file}; sync -f ${file}; ${HASHES}`);
     await this.runPodOn('a');
   }
 
-  /** A copy of a running machine's files, without its mounts. */
+  /** Copies the files of a running machine, without its mounts, as a disk image. */
   takeImage(machine: string, name: string): void {
     rmSync(this.path(name), { recursive: true, force: true });
-    // A snapshot is of one moment, so the node must not write its log meanwhile.
+    // A disk snapshot captures a single moment, so the node is paused to keep it from writing its log during the copy.
     const pid = Number(/\d+/.exec(readFileSync(this.path(machine, 'node.pid'), 'utf8'))![0]);
     process.kill(pid, 'SIGSTOP');
-    // Files of other processes come and go, which cp reports.
+    // The exit code of cp is ignored, because other processes create and delete files during the copy.
     spawnSync('cp', ['-ax', this.path(machine), this.path(name)]);
     process.kill(pid, 'SIGCONT');
   }
 
-  /** Puts an image back as a snapshot of the disk does: the files of the copy keep their inodes. */
+  /** Restores an image as a disk snapshot rollback does: the files of the volume copy keep their inodes. */
   rollBack(machine: string, image: string): void {
     for (const name of readdirSync(this.copyOn(machine)))
       if (name !== 'cuts') execFileSync('cp', [join(this.copyOn(image), name), join(this.copyOn(machine), name)]);
@@ -161,7 +164,9 @@ class Site {
     renameSync(this.path(image), this.path(machine));
   }
 
-  /** Reads go to the local copy, so the Pod runs on each machine in turn. */
+  /**
+   * Compares the files on both machines. Reads go to the local volume copy, so the Pod runs on each machine in turn.
+   */
   async compare(after: string): Promise<void> {
     await this.inSync();
     await this.runPodOn('b');
@@ -176,7 +181,7 @@ class Site {
   }
 }
 
-/** Takes an image of b, writes on, and stops b before the last write. */
+/** Takes an image of b, continues writing, and stops b before the last write. */
 async function leaveImageBehind(site: Site): Promise<void> {
   await site.inSync();
   site.takeImage('b', 'image');
@@ -185,7 +190,10 @@ async function leaveImageBehind(site: Site): Promise<void> {
   await site.write();
 }
 
-/** The newest copy is then on b, and the newest record on c. All machines are off. */
+/**
+ * Rolls all machines back to images from different times, and leaves them off. The newest volume copy is then on b, and
+ * the newest record of the volume on c.
+ */
 async function rollBackAll(site: Site): Promise<void> {
   await site.inSync();
   site.takeImage('a', 'image-a');
@@ -239,7 +247,10 @@ const WAYS: Record<string, (site: Site) => Promise<void>> = {
   },
 };
 
-/** As the fault of earlier releases left it: a copy with wrong bytes that its own checksums do not contradict. */
+/**
+ * Checks `volume verify` on the state that a bug in earlier releases left: a copy with wrong bytes that still match its
+ * own checksums.
+ */
 async function findDifference(site: Site): Promise<void> {
   const { t } = site;
   const equal = await site.run('a', 'volume', 'verify', 'data');
@@ -283,7 +294,7 @@ async function onSite(t: ExecutionContext, story: (site: Site) => Promise<void>)
 const canRun = canMakeNetns() && missingHere() === undefined;
 const real = needs('root, FUSE and loop devices', canRun, { serial: true });
 
-real('both copies have every synced file after old bytes have returned in each way', (t) =>
+real('both volume copies have every synced file after each kind of disk rollback', (t) =>
   onSite(t, async (site) => {
     await site.start();
     for (const [way, play] of Object.entries(WAYS)) {
@@ -304,7 +315,7 @@ real('volume verify reports copies that differ, and they are equal once the wron
 const hasEarlier = spawnSync('git', ['cat-file', '-e', `${EARLIER}^{commit}`], { cwd: PROJECT }).status === 0;
 
 needs(`root, FUSE, loop devices and the commit ${EARLIER}`, canRun && hasEarlier, { serial: true })(
-  'an upgrade of a volume in use, one node after the other, copies none of its old regions',
+  "a rolling upgrade with a volume in use resyncs none of the volume's old regions",
   (t) =>
     onSite(t, async (site) => {
       mkdirSync(site.path('earlier'));

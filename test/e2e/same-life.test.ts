@@ -1,7 +1,9 @@
 /**
- * The same life twice: nothing may grow with history. `npm test` plays one round on a server and an agent. `test:long` plays many on
- * three servers and an agent, with each runtime, and waits until the store has dropped its history.
- * To find what grows, set KONTIKI_HEAP_SNAPSHOTS to a folder, and compare the two snapshots of a process in Chrome's DevTools.
+ * Leak test: the same workload runs twice, and resource use must not grow with history. `npm test` runs one round on a
+ * server and an agent. `test:long` runs many rounds on three servers and an agent, with each runtime, and waits until
+ * the store has dropped its history.
+ * To find what grows, set KONTIKI_HEAP_SNAPSHOTS to a folder, and compare the two snapshots of a process in Chrome's
+ * DevTools.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -32,8 +34,9 @@ const ROUNDS = Number(process.env['KONTIKI_LIFE_ROUNDS'] ?? (isLong ? 12 : 1));
 const STORE_HISTORY_MS = 5 * 60_000;
 
 /**
- * By how much the second life may end above the first. The heap holds caches that are not full yet. Buffers hold the Raft log since the
- * last snapshot, and in the short form the store's history. Logs and histories begin new files, and a rare status code makes a series.
+ * The margins by which resource use after the second run may exceed that after the first. The heap holds caches that
+ * are not full yet. Buffers hold the Raft log since the last snapshot and, in the short run, the store's history. Logs
+ * and histories start new files, and a rare status code creates a new metric series.
  */
 const PROCESS_MARGINS: ProcessUse = {
   heapKb: isLong ? 4096 : 3072,
@@ -105,7 +108,7 @@ for (const runtime of isLong ? (['process', 'docker'] as const) : (['process'] a
     canRun && (runtime === 'process' || hasEngine()),
     { serial: true },
   )(
-    `with the ${runtime} runtime, servers and agents use no more after a second life than after the first`,
+    `with the ${runtime} runtime, servers and agents use no more resources after a workload's second run than after its first`,
     async (t) => {
       t.timeout(3_600_000);
       const lab = await createLab({ runtime, nodes: SERVERS, telemetry: true });

@@ -1,6 +1,6 @@
 /**
- * The second ring: the simulator's checkers over real processes, behind TCP proxies that cut, delay
- * and corrupt, with kill -9, SIGSTOP and disks that run full. See test/ring/ring.ts.
+ * The second test ring runs the simulator's checkers against real processes. TCP proxies cut, delay and corrupt
+ * traffic, processes get kill -9 and SIGSTOP, and disks fill up. See test/ring/ring.ts.
  */
 import test from 'ava';
 import type { Limits } from '#test/ring/limits.ts';
@@ -21,19 +21,24 @@ interface Result {
   limits?: Limits;
 }
 
-/** `npm run test:long` sets both. The seed draws the faults; what real processes make of them differs each time. */
+/**
+ * `npm run test:long` sets both variables. The seed selects the faults, but real processes react differently each time.
+ */
 const seconds = Number(process.env['KONTIKI_RING_SECONDS'] ?? 16);
 const seed = Number(process.env['KONTIKI_RING_SEED'] ?? 1);
-/** Faults take their time, whatever the clients do meanwhile: in a short run these leave the processors to other tests. */
+/**
+ * Faults take the same time whatever the clients do, so in a short run the clients pause to leave CPU time to other
+ * tests.
+ */
 const pause = process.env['KONTIKI_RING_SECONDS'] === undefined ? ['--pause', '400'] : [];
 
-/** One for both tests: to start three nodes costs as much as most faults. */
+/** Both tests share one run, because starting three nodes costs as much as most faults. */
 let played: ReturnType<typeof runRing<Result>> | undefined;
 const play = (): ReturnType<typeof runRing<Result>> =>
   (played ??= runRing<Result>('ring.ts', ['--seed', `${seed}`, '--seconds', `${seconds}`, ...pause, '--limits']));
 
 test.serial(
-  `${seconds} s of faults between real processes: clients see one correct store (seed ${seed})`,
+  `clients see one consistent store during ${seconds} s of faults between real processes (seed ${seed})`,
   async (t) => {
     t.timeout(900_000);
     const { result, told } = await play();
@@ -49,11 +54,14 @@ test.serial(
   },
 );
 
-/** 24 clients that each want megabytes, a quarter of a gigabyte in all, and what they may cost together. */
+/**
+ * The most memory that 24 clients may cost the server together when they request a quarter of a gigabyte in total and
+ * read none of it.
+ */
 const SILENT_CLIENTS_MB_MAX = 100;
 
 needs('root, for disks with an end', canMakeNetns(), { serial: true })(
-  'disks that run full lose nothing, say so, and heal by themselves; clients that read nothing cost the others little',
+  'a full disk loses no data, raises an alarm and recovers by itself; clients that never read cost the server little memory',
   async (t) => {
     t.timeout(900_000);
     const { result, told } = await play();

@@ -1,6 +1,6 @@
 /**
- * The example shop in a cluster that is there already: its certificate comes from a real authority, and a real browser opens its page.
- * Images that the engine does not have are replaced by the one that every node makes itself.
+ * Deploys the example shop in an existing cluster. Its certificate comes from a real ACME authority, and a real browser
+ * opens its page. Images that the engine lacks are replaced by the image that every node builds itself.
  */
 import { createHash, X509Certificate } from 'node:crypto';
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -20,7 +20,7 @@ const SHOP = join(PROJECT, 'cluster-config/examples/shop.yaml');
 const HOST = 'shop.example';
 const BROWSER_MS_MAX = 60_000;
 
-/** As needs() does it for whole tests. */
+/** Checks a prerequisite for part of a test, as needs() does for whole tests. */
 function has(t: ExecutionContext, part: string, present: boolean): boolean {
   if (!present && process.env['CI']) t.fail(`CI has to provide: ${part}`);
   if (!present) t.log(`a part of the shop's test is skipped: needs ${part}`);
@@ -57,7 +57,7 @@ export async function visitShop(t: ExecutionContext, lab: Lab): Promise<void> {
   t.is((await lab.kubectl('delete', '-f', SHOP, '--wait=false')).code, 0);
 }
 
-/** The example, with images that are here. */
+/** Returns the example's manifest with missing images replaced by an available one. */
 async function shopFor(lab: Lab): Promise<{ yaml: string; replaced: string[] }> {
   const replaced = new Set<string>();
   const objects = parseAllDocuments(readFileSync(SHOP, 'utf8')).map((document) => document.toJS() as KubeObject);
@@ -74,7 +74,7 @@ async function shopFor(lab: Lab): Promise<{ yaml: string; replaced: string[] }> 
   return { yaml: objects.map((object) => stringify(object)).join('---\n'), replaced: [...replaced] };
 }
 
-/** The authority lives in the lab's own network; the answer is the certificate that the shop has got from it. */
+/** Runs the certificate authority in the lab's own network, and returns the certificate that it issued to the shop. */
 async function certified(lab: Lab, httpPort: number, ip: string): Promise<X509Certificate> {
   const script = join(PROJECT, 'test/support/pebble-alone.ts');
   const pebble = background(lab, process.execPath, script, String(httpPort), ip);
@@ -95,7 +95,9 @@ async function certified(lab: Lab, httpPort: number, ip: string): Promise<X509Ce
   }
 }
 
-/** The text of a page. The browser takes this certificate and no other, and asks this address for every name. */
+/**
+ * Opens a page and returns its text. The browser trusts only this certificate, and resolves every name to this address.
+ */
 async function opened(
   lab: Lab,
   { browser, url, ip, certificate }: { browser: string; url: string; ip: string; certificate: X509Certificate },

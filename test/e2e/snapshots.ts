@@ -1,4 +1,6 @@
-/** What a Pod has written is in a snapshot by a CSI driver, and in the claim that is made from it. */
+/**
+ * Checks that a Pod's data is captured in a CSI driver's snapshot, and appears in a claim created from that snapshot.
+ */
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { serveDriver, TestDriver } from '#test/support/csi-driver.ts';

@@ -1,6 +1,7 @@
 /**
- * exec, cp, attach, run -i and port-forward with each kubectl found: until 1.29 over SPDY/3.1, later over WebSockets; debug and the
- * proxies with the newest. Each Pod is asked for through another node than the one that runs it.
+ * Tests exec, cp, attach, run -i and port-forward with each kubectl version found (SPDY/3.1 up to 1.29, WebSockets
+ * later). debug and the proxies are tested with the newest version. Each Pod is accessed through a node other than the
+ * one that runs it.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -62,7 +63,7 @@ export async function streams(t: ExecutionContext, lab: Lab): Promise<void> {
       await copies(run);
       await attaches(run);
       await forwards(run);
-      // What follows is plain HTTP with each of them, so the newest asks for all.
+      // The remaining checks use plain HTTP in every kubectl version, so only the newest runs them.
       if (i < found.length - 1) continue;
       await debugs(run);
       await proxies(run);
@@ -93,7 +94,7 @@ async function execs(run: Run): Promise<void> {
   t.deepEqual([failed.code, failed.stdout], [7, 'out\n'], `${name}: ${failed.stderr}`);
   t.regex(failed.stderr, /^err\n/m);
   t.regex(failed.stderr, /command terminated with exit code 7/);
-  // Megabytes both ways: windows, pauses and the end of the input.
+  // Send megabytes in both directions to exercise flow-control windows, pauses and the end of input.
   const sent = Array.from({ length: 200_000 }, (_, i) => `line ${i} of ${name}\n`).join('');
   const back = await lab.execWith(sent, binary, '--context', 'kontiki-n2', 'exec', '-i', 'echo', '--', 'cat');
   t.is(back.stdout.length, sent.length, `${name}: ${back.stderr}`);
@@ -219,7 +220,7 @@ async function proxies(run: Run): Promise<void> {
     cpu.test(await raw('/api/v1/nodes/n1/proxy/metrics/cadvisor')),
   );
   t.regex(await raw('/api/v1/nodes/n1/proxy/metrics'), /^kubelet_running_pods [1-9]/m);
-  // The same server, at the place that the Node tells.
+  // The same server also listens at the kubelet address and port in the Node's status.
   const place = '{.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
   const { stdout: server } = await kubectl(run, 'get', 'node', 'n1', '-o', `jsonpath=${place}`);
   t.regex(

@@ -1,4 +1,7 @@
-/** `kontiki run` and `startCluster`: a cluster with controllers for any test, of which nothing is left. */
+/**
+ * Tests of `kontiki run` and `startCluster`, which provide a temporary cluster with controllers for any test and leave
+ * nothing behind.
+ */
 import { once } from 'node:events';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
@@ -43,7 +46,7 @@ test.serial('two clusters run at once, each with its own manifests and controlle
     metadata: { name: 'data' },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
   };
-  // The namespace is named last, and applied first.
+  // The Namespace is listed last, but must be applied first.
   const apply = [workload('Deployment'), workload('StatefulSet', { volumeClaimTemplates: [claim] }), SHOP];
   const [whole, partial] = await Promise.all([
     clusterOf(t, { apply }),
@@ -64,60 +67,72 @@ test.serial('two clusters run at once, each with its own manifests and controlle
   t.true(await isReady(partial, 'statefulsets'));
 });
 
-test.serial('a pretended container that has ended has the reason that a kubelet gives', async (t) => {
-  const apply = ['0', '1'].map((code) => ({
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name: `exit-${code}` },
-    spec: { restartPolicy: 'Never', containers: [{ name: 'job', image: `exit:${code}` }] },
-  }));
-  const { get } = await clusterOf(t, { apply });
-  const ended = () => get('/api/v1/namespaces/default/pods?fieldSelector=status.phase!=Pending');
-  await eventually('both Pods have ended', 20_000, async () => (await ended()).items?.length === 2);
-  t.like(
-    (await ended()).items,
-    ['Completed', 'Error'].map((reason) => ({
-      status: { containerStatuses: [{ state: { terminated: { reason } } }] },
-    })),
-  );
-});
+test.serial(
+  'a simulated container that has exited has the same termination reason as with a real kubelet',
+  async (t) => {
+    const apply = ['0', '1'].map((code) => ({
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name: `exit-${code}` },
+      spec: { restartPolicy: 'Never', containers: [{ name: 'job', image: `exit:${code}` }] },
+    }));
+    const { get } = await clusterOf(t, { apply });
+    const ended = () => get('/api/v1/namespaces/default/pods?fieldSelector=status.phase!=Pending');
+    await eventually('both Pods have ended', 20_000, async () => (await ended()).items?.length === 2);
+    t.like(
+      (await ended()).items,
+      ['Completed', 'Error'].map((reason) => ({
+        status: { containerStatuses: [{ state: { terminated: { reason } } }] },
+      })),
+    );
+  },
+);
 
-test.serial('a webhook that the test serves on loopback is called, also behind a proxy', async (t) => {
-  process.env['HTTPS_PROXY'] = 'http://127.0.0.1:9';
-  const { api } = await clusterOf(t, { nodes: 0, without: 'all' }).finally(() => delete process.env['HTTPS_PROXY']);
-  const { authorityPem, cert, key } = await proxyCertificate('127.0.0.1');
-  const server = createServer({ cert, key }, (request, response) => {
-    void request.toArray().then((parts) => {
-      const { request: asked, ...review } = JSON.parse(parts.join('')) as { request: { uid: string } };
-      response.end(
-        JSON.stringify({ ...review, response: { uid: asked.uid, allowed: false, status: { message: 'closed' } } }),
-      );
+test.serial(
+  'an admission webhook that the test serves on loopback is called, even when HTTPS_PROXY is set',
+  async (t) => {
+    process.env['HTTPS_PROXY'] = 'http://127.0.0.1:9';
+    const { api } = await clusterOf(t, { nodes: 0, without: 'all' }).finally(() => delete process.env['HTTPS_PROXY']);
+    const { authorityPem, cert, key } = await proxyCertificate('127.0.0.1');
+    const server = createServer({ cert, key }, (request, response) => {
+      void request.toArray().then((parts) => {
+        const { request: asked, ...review } = JSON.parse(parts.join('')) as { request: { uid: string } };
+        response.end(
+          JSON.stringify({ ...review, response: { uid: asked.uid, allowed: false, status: { message: 'closed' } } }),
+        );
+      });
     });
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  t.teardown(() => server.close().closeAllConnections());
-  const webhook = {
-    name: 'closed.example.com',
-    admissionReviewVersions: ['v1'],
-    sideEffects: 'None',
-    clientConfig: { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, caBundle: btoa(authorityPem) },
-    rules: [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['secrets'] }],
-  };
-  const configurations = '/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations';
-  await api.send('POST', configurations, { metadata: { name: 'closed' }, webhooks: [webhook] });
-  const { body } = await api.send('POST', '/api/v1/namespaces/default/secrets', { metadata: { name: 'a' } });
-  t.like(body, { message: 'admission webhook "closed.example.com" denied the request: closed' });
-});
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    t.teardown(() => server.close().closeAllConnections());
+    const webhook = {
+      name: 'closed.example.com',
+      admissionReviewVersions: ['v1'],
+      sideEffects: 'None',
+      clientConfig: {
+        url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+        caBundle: btoa(authorityPem),
+      },
+      rules: [{ apiGroups: [''], apiVersions: ['v1'], operations: ['CREATE'], resources: ['secrets'] }],
+    };
+    const configurations = '/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations';
+    await api.send('POST', configurations, { metadata: { name: 'closed' }, webhooks: [webhook] });
+    const { body } = await api.send('POST', '/api/v1/namespaces/default/secrets', { metadata: { name: 'a' } });
+    t.like(body, { message: 'admission webhook "closed.example.com" denied the request: closed' });
+  },
+);
 
 interface Place {
   lab: Lab;
   /** The arguments of `env` that run `kontiki run` with a temporary folder of its own. */
   command: (...args: string[]) => string[];
-  /** What is left in that folder, and the processes that were started with it. */
+  /** Returns the files left in that folder, and the remaining processes that were started with it. */
   left: () => { files: string[]; processes: { pid: number; command: string }[] };
 }
 
-/** A cluster in memory has no deadlines that a busy machine could miss, so only real nodes need a turn. */
+/**
+ * An in-memory cluster has no deadlines that a busy machine could miss, so only real nodes need to wait for a test
+ * slot.
+ */
 async function placeOf(t: ExecutionContext, create = createLabWithoutTurn): Promise<Place> {
   const lab = await create({ runtime: 'process', env: { DOCKER_HOST: `unix://${PROJECT}/no-engine.sock` } });
   t.teardown(() => lab.close());
@@ -129,7 +144,7 @@ async function placeOf(t: ExecutionContext, create = createLabWithoutTurn): Prom
       const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
       return isOurs || command.includes(folder) ? [{ pid: Number(pid), command }] : [];
     } catch {
-      return []; // It has ended, or is no process.
+      return []; // The process has exited, or the entry is not a process.
     }
   };
   return {
@@ -151,19 +166,22 @@ async function placeOf(t: ExecutionContext, create = createLabWithoutTurn): Prom
 
 const NOTHING = { files: [], processes: [] };
 
-test.serial("run returns the command's exit code, and ends what the command has left running", async (t) => {
-  const { lab, command, left } = await placeOf(t);
-  const script =
-    'sleep 600 & test -s "$KUBECONFIG" && echo "$USE_EXISTING_CLUSTER [$KUBERNETES_SERVICE_HOST] $0"; exit 7';
-  t.deepEqual(await lab.exec('env', ...command('--', 'sh', '-c', script, '--help')), {
-    code: 7,
-    stdout: 'true [] --help\n',
-    stderr: '',
-  });
-  t.deepEqual(left(), NOTHING);
-});
+test.serial(
+  "kontiki run returns the command's exit code, and stops the processes that the command left running",
+  async (t) => {
+    const { lab, command, left } = await placeOf(t);
+    const script =
+      'sleep 600 & test -s "$KUBECONFIG" && echo "$USE_EXISTING_CLUSTER [$KUBERNETES_SERVICE_HOST] $0"; exit 7';
+    t.deepEqual(await lab.exec('env', ...command('--', 'sh', '-c', script, '--help')), {
+      code: 7,
+      stdout: 'true [] --help\n',
+      stderr: '',
+    });
+    t.deepEqual(left(), NOTHING);
+  },
+);
 
-test.serial('a manifest that the API refuses is named with its file, and the command does not run', async (t) => {
+test.serial('kontiki run names a rejected manifest and its file, and does not run the command', async (t) => {
   const { lab, command, left } = await placeOf(t);
   const file = join(dirname(lab.data), 'typo.yaml');
   writeFileSync(file, '{ apiVersion: v1, kind: ConfigMap, metadata: { name: a }, dta: {} }');
@@ -193,7 +211,7 @@ async function waiting(
 
 const isClean = async ({ left }: Place): Promise<boolean> => left().files.length + left().processes.length === 0;
 
-test.serial('after kill -9 of run, the cluster, its files and the processes of the command are gone', async (t) => {
+test.serial("after kill -9 of kontiki run, the cluster, its files and the command's processes are gone", async (t) => {
   const place = await placeOf(t);
   const run = await waiting(place);
   t.is(place.left().files.length, 1);
@@ -201,20 +219,23 @@ test.serial('after kill -9 of run, the cluster, its files and the processes of t
   await eventually('nothing is left', 10_000, () => isClean(place));
 });
 
-test.serial('after kill -9 of a run that an older Node has started, nothing is left', async (t) => {
-  const place = await placeOf(t);
-  const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.0.0'})`;
-  const command: Place['command'] = (...args) =>
-    place.command(...args).flatMap((word) => (word === MAIN ? [older, join(PROJECT, 'src/kontiki.js')] : [word]));
-  const run = await waiting({ ...place, command });
-  const runs = place.left().processes.filter((one) => one.command.includes('kontiki.js run'));
-  t.is(runs.length, 2, 'the older Node is the parent of our own');
-  process.kill(runs.find((one) => one.command.includes(older))!.pid, 'SIGKILL');
-  await eventually('nothing is left', 10_000, () => isClean(place));
-  await run.exited;
-});
+test.serial(
+  'after kill -9 of a kontiki run that an older Node.js started, no files or processes are left',
+  async (t) => {
+    const place = await placeOf(t);
+    const older = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.0.0'})`;
+    const command: Place['command'] = (...args) =>
+      place.command(...args).flatMap((word) => (word === MAIN ? [older, join(PROJECT, 'src/kontiki.js')] : [word]));
+    const run = await waiting({ ...place, command });
+    const runs = place.left().processes.filter((one) => one.command.includes('kontiki.js run'));
+    t.is(runs.length, 2, 'the older Node is the parent of our own');
+    process.kill(runs.find((one) => one.command.includes(older))!.pid, 'SIGKILL');
+    await eventually('nothing is left', 10_000, () => isClean(place));
+    await run.exited;
+  },
+);
 
-test.serial("after kill -9 of the cluster's process, run fails and leaves nothing", async (t) => {
+test.serial("after kill -9 of the cluster's process, kontiki run fails and leaves nothing behind", async (t) => {
   const place = await placeOf(t);
   const run = await waiting(place);
   process.kill(place.left().processes.find(({ command }) => command.includes(' test-cluster'))!.pid, 'SIGKILL');
@@ -224,7 +245,7 @@ test.serial("after kill -9 of the cluster's process, run fails and leaves nothin
 });
 
 if (isLong) {
-  test.serial('run needs no root', async (t) => {
+  test.serial('kontiki run works without root', async (t) => {
     const lab = await createLabWithoutTurn({ runtime: 'process', user: 'nobody' });
     t.teardown(() => lab.close());
     t.like(await lab.tool('run', '--', 'kubectl', 'get', 'nodes', '-o', 'name'), {
@@ -233,7 +254,7 @@ if (isLong) {
     });
   });
 
-  test.serial('with --pods real containers run, and kill -9 leaves none', async (t) => {
+  test.serial('kontiki run --pods real runs real containers, and kill -9 leaves none behind', async (t) => {
     const place = await placeOf(t, createLab);
     const file = join(dirname(place.lab.data), 'web.json');
     writeFileSync(file, JSON.stringify({ kind: 'List', items: [SHOP, workload('Deployment')] }));

@@ -1,12 +1,13 @@
 /**
- * A program in a Pod asks the API of its cluster with the token that it was given, finds the server by its
- * environment and its authority beside the token, and is judged by RBAC; once its Pod is gone, so is its name.
+ * Checks that a program in a Pod can call the API with its ServiceAccount token. It finds the server through its
+ * environment and the CA certificate next to the token, and RBAC applies. Once the Pod is deleted, the token is no
+ * longer valid.
  */
 import type { ExecutionContext } from 'ava';
 import { eventually, type Lab } from '#test/support/lab.ts';
 import { logOf, make } from './reads.ts';
 
-/** Prints the status and what it was told, once a second. */
+/** A program that prints the status and content of the API's response once a second. */
 const PROGRAM = `
 const { readFileSync } = require('node:fs');
 const at = process.env.KONTIKI_SERVICEACCOUNT;
@@ -26,7 +27,7 @@ setInterval(ask, 1000);
 ask();
 `;
 
-/** The status of a path (first argument) for the bearer of a token (second). */
+/** A program that prints the HTTP status for a URL (first argument) with a bearer token (second argument). */
 const STATUS = `
 const [, url, token] = process.argv;
 require('node:https')
@@ -72,11 +73,11 @@ async function told(lab: Lab, wanted: RegExp): Promise<void> {
   });
 }
 
-/** The token as a person would use it, until its Pod is gone. */
+/** Checks that a user can use a Pod-bound token until the Pod is deleted. */
 async function bearer(t: ExecutionContext, lab: Lab): Promise<void> {
   const bound = ['--bound-object-kind=Pod', '--bound-object-name=asker'];
   const token = (await lab.kubectl('create', 'token', 'asker', ...bound)).stdout.trim();
-  // The administrator's certificate would come first.
+  // The requests bypass kubectl, because the administrator's certificate would take precedence over the token.
   const config = JSON.parse((await lab.kubectl('config', 'view', '--raw', '--minify', '-o', 'json')).stdout) as {
     clusters: { cluster: { server: string } }[];
   };

@@ -26,7 +26,7 @@ function columns(output: Output): string[] {
 const canTour = isRoot && canMakeNetns() && kubectlPath !== undefined;
 const TITLE = 'the tour: deploy, scale, roll, undo, lose the leader, get it back';
 
-// Without an engine, documented.test.ts types the same lines.
+// Without an engine, documented.test.ts runs the same commands.
 if (isLong)
   needs('root, ip, network namespaces and kubectl', canTour, { serial: true })(`${TITLE} (process runtime)`, (t) =>
     tour(t, 'process'),
@@ -115,7 +115,7 @@ async function tour(t: ExecutionContext, runtime: 'process' | 'docker'): Promise
       '3',
     );
 
-    // Those of the roll-out before may still be ending, and gone a moment later.
+    // Pick a ready Pod, because Pods of the previous rollout may still be terminating and vanish a moment later.
     const victim = (await helloPods(lab)).find(isReady);
     t.regex((await lab.kubectl('delete', 'pod', victim?.metadata.name ?? '')).stdout, /^pod "hello-\S+" deleted/);
     await eventually('its replacement', 60_000, async () => {

@@ -1,4 +1,7 @@
-/** A program with a claim writes, is deleted, and finds its file again or waits for it; the file goes with the claim. */
+/**
+ * Checks that a program with a claim writes a file, and after being deleted finds the file again or waits for it. The
+ * file is deleted with the claim.
+ */
 import { readdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
@@ -39,7 +42,7 @@ export async function volumes(t: ExecutionContext, lab: Lab): Promise<void> {
   }
   const [directory = '', ...others] = directories(lab).map((path) => join(lab.data, path));
   t.deepEqual(others, []);
-  // As when its disk is not mounted.
+  // Simulate a volume whose disk is not mounted.
   const away = directory.replace('/pvc-', '/away-');
   renameSync(directory, away);
   await make(lab, podOf('third'));

@@ -1,6 +1,6 @@
 /**
- * A server whose API is served by a process beside it: kubectl sees no difference, also when that process dies. The server is a cluster of
- * its own, in the network of the shared one.
+ * Tests a server whose API is served by a worker child process. kubectl sees no difference, even when that process
+ * dies. The server forms a separate cluster in the network of the shared test cluster.
  */
 import type { ExecutionContext } from 'ava';
 import { mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
@@ -44,7 +44,7 @@ export async function workers(t: ExecutionContext, lab: Lab): Promise<void> {
     return stdout;
   };
   const watch = () => background(lab, kubectlPath ?? '', ...kubeconfig, 'get', 'configmaps', '--watch', '-o', 'name');
-  /** The process of the worker that is the `nth` to take connections. */
+  /** Returns the pid of the `nth` worker to accept connections. */
   const worker = async (nth: number): Promise<number | undefined> => {
     await eventually('a worker takes connections', 60_000, () =>
       Promise.resolve(server.output().split('an API worker accepts connections').length > nth),
@@ -84,7 +84,7 @@ export async function workers(t: ExecutionContext, lab: Lab): Promise<void> {
 
     process.kill(first ?? 0, 'SIGKILL');
     t.is(await kubectl('get', 'configmap', 'three', '-o', 'name'), 'configmap/three\n', 'the server answers by itself');
-    // It ends only if it went through the worker.
+    // The watch ends only if it was served by the killed worker.
     await seen.exited;
     t.not(await worker(2), first);
     const again = watch();
@@ -92,12 +92,12 @@ export async function workers(t: ExecutionContext, lab: Lab): Promise<void> {
     await eventually('another watch tells', 30_000, () => Promise.resolve(again.output().includes('configmap/four')));
     await again.end('SIGTERM');
   } finally {
-    // Its Pod would go on without it.
+    // Without `down`, the server's Pod would keep running.
     await lab.tool('down', '--data', data);
   }
 }
 
-/** The one that runs in this folder. */
+/** Returns the pid of the process that runs in this folder. */
 function processIn(folder: string): number | undefined {
   return readdirSync('/proc')
     .map(Number)
@@ -105,7 +105,7 @@ function processIn(folder: string): number | undefined {
       try {
         return pid > 0 && readlinkSync(`/proc/${pid}/cwd`) === folder;
       } catch {
-        return false; // It has ended meanwhile.
+        return false; // The process has exited in the meantime.
       }
     });
 }

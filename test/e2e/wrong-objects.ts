@@ -1,4 +1,4 @@
-/** Objects that are wrong are refused in the words of Kubernetes, and nothing half made is left. */
+/** Checks that invalid objects are rejected with Kubernetes' own messages, and that nothing is left half created. */
 import type { ExecutionContext } from 'ava';
 import type { Lab } from '#test/support/lab.ts';
 
@@ -34,6 +34,6 @@ export async function wrongObjects(t: ExecutionContext, lab: Lab): Promise<void>
     t.regex(output.stderr, message);
   }
   const made = await lab.kubectl('get', 'deploy,cm', '-n', NAMESPACE, '-o', 'name');
-  // Each namespace gets this one, sooner or later.
+  // Every namespace eventually gets this ConfigMap.
   t.is(made.stdout.replace('configmap/kube-root-ca.crt\n', ''), '', 'nothing half made');
 }
