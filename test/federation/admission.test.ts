@@ -1,4 +1,6 @@
-/** Who gets into a federation, and under which name: on one member in virtual time. */
+/**
+ * Tests of which clusters are admitted to a federation, and under which name. They run on one member in virtual time.
+ */
 import test from 'ava';
 
 import { admit, invite, othersIn, remove } from '#src/federation/admission.ts';
@@ -31,7 +33,7 @@ const request = (
   ...more,
 });
 
-test('an invitation is for one cluster and ends', async (t) => {
+test('a federation invitation admits only one cluster, and expires', async (t) => {
   const at = await found();
   const { world, clock } = at;
   const secret = await settle(world, invite(at, HOUR_MS));
@@ -55,7 +57,7 @@ test('an invitation is for one cluster and ends', async (t) => {
   await t.throwsAsync(refused('c', late), { code: 'FEDERATION_INVITATION', message: /expired at 2026-01-01T01/ });
 });
 
-test('a removed cluster is remembered as such, and joins again as another member', async (t) => {
+test('a cluster removed from a federation is recorded as removed, and rejoins under a new member name', async (t) => {
   const at = await found();
   const { world, clock, member } = at;
   const join = async (): Promise<string> =>
@@ -70,7 +72,7 @@ test('a removed cluster is remembered as such, and joins again as another member
   await t.throwsAsync(settle(world, remove(at, 'x')), { code: 'FEDERATION_UNKNOWN_CLUSTER', message: /which has b/ });
 });
 
-test('requests from outside are checked field by field', (t) => {
+test('parseAdmitRequest and parseInvitation validate each field of input from other clusters', (t) => {
   const clock = createWorld().clock();
   const good = request('s', 'b', clock);
   t.deepEqual(parseAdmitRequest(JSON.parse(JSON.stringify(good))), good);
@@ -96,14 +98,14 @@ test('requests from outside are checked field by field', (t) => {
   t.is(parseInvitation(`federation1.${'a'.repeat(64)}.${'b'.repeat(32)}@host`).server, 'https://host:6443');
 });
 
-test('a cluster that was restored takes no part under its old bond', (t) => {
+test('a cluster restored from a backup does not resume its old federation membership', (t) => {
   const self = { clusterId: 'old', cluster: 'b', federationName: 'world' } as SelfRecord;
   t.is(endedMembership(self, 'old'), undefined);
   t.regex(endedMembership(self, 'new') ?? '', /restored .* may have forgotten .*federation remove b/);
   t.is(endedMembership({ ...self, removed: 'a says so' }, 'old'), 'a says so');
 });
 
-test('the status says how many clusters may fail', (t) => {
+test('the federation status reports how many clusters may fail without losing the quorum', (t) => {
   const of = (...up: boolean[]): number => mayFail(up.map((isUp) => ({ isUp, isVoter: true })));
   t.deepEqual(
     [of(true), of(true, true), of(true, true, true), of(true, true, false), of(true, false, false)],

@@ -1,4 +1,7 @@
-/** The kinds that a cluster gets when it joins a federation: they take what Karmada's users write, and refuse by name what has no effect. */
+/**
+ * Tests of the kinds that a cluster gets when it joins a federation. They accept Karmada manifests, and reject fields
+ * without effect by name.
+ */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
@@ -13,7 +16,7 @@ async function cluster(): Promise<ApiFixture> {
   return f;
 }
 
-/** What the server says to it, '' if it takes it. */
+/** Returns the server's error message for an object with this spec, or '' if the server accepts it. */
 async function refusalOf(resource: string, spec: object): Promise<string> {
   const f = await (known ??= cluster());
   const kind = resource === 'overridepolicies' ? 'OverridePolicy' : 'PropagationPolicy';
@@ -32,7 +35,7 @@ async function refusalOf(resource: string, spec: object): Promise<string> {
   }
 }
 
-test('the manifest is what the tables give; if not, run test/scripts/federation/definitions.ts', (t) => {
+test("the federation's CRD manifest is up to date (regenerate it with test/scripts/federation/definitions.ts)", (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 
@@ -105,7 +108,7 @@ for (const [title, spec, refusal] of PROPAGATION) {
   });
 }
 
-test('an OverridePolicy has one of its two forms', async (t) => {
+test('an OverridePolicy accepts either overrideRules or top-level overriders, but not both', async (t) => {
   const overriders = { plaintext: [{ path: '/spec/replicas', operator: 'replace', value: 3 }] };
   t.is(await refusalOf('overridepolicies', { resourceSelectors, overrideRules: [{ targetCluster, overriders }] }), '');
   t.is(await refusalOf('overridepolicies', { targetCluster, overriders }), '');

@@ -1,4 +1,4 @@
-/** A deposed process of a member must not confirm reads (fencing.ts). */
+/** Checks that a deposed process of a federation member cannot confirm reads (fencing.ts). */
 import test from 'ava';
 
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -28,7 +28,7 @@ function stage(): { sent: string[]; peers: Peers; asked: () => number; answer: (
   return { sent, peers: fencedPeers(plain, isHeld, memoryLog()), asked: () => asked, answer };
 }
 
-test('answers on which reads rest leave only while no other process has taken over', async (t) => {
+test('Raft replies that confirm reads are sent only after checking that no other process has taken over the member', async (t) => {
   const { sent, peers, asked, answer } = stage();
   const heartbeat = (context: number): Message => ({ type: 'heartbeatReply', term: 3, context });
   const read: Message = { type: 'readIndexReply', term: 3, id: 1, index: 9 };

@@ -1,4 +1,6 @@
-/** A federation of one cluster in virtual time: its only member, on the disk in a cluster's store. */
+/**
+ * Test fixture of a one-cluster federation in virtual time. Its only member uses the disk kept in a cluster's store.
+ */
 import type { Admitting } from '#src/federation/admission.ts';
 import { openClusterDisk } from '#src/federation/disk/cluster-disk.ts';
 import { openMember, type Member } from '#src/federation/member.ts';
@@ -22,7 +24,7 @@ export interface Founded extends Admitting {
   cluster: MemoryReplica;
 }
 
-/** `cluster`: the store of an earlier life of the member. */
+/** Starts the federation's only member. Pass `cluster` to restart the member on the store of an earlier run. */
 export async function found(cluster: MemoryReplica = memoryReplica({ keepsLog: false })): Promise<Founded> {
   const world = createWorld();
   const clock = world.clock();

@@ -1,4 +1,7 @@
-/** Links between clusters, over the real transport: certificates, a cluster that cannot be dialed, new leaders, and removed clusters. */
+/**
+ * Tests of links between clusters over the real transport: certificates, a cluster that cannot be dialed, leader
+ * changes, and removed clusters.
+ */
 import test, { type ExecutionContext } from 'ava';
 
 import { createClock } from '#src/drivers/clock.ts';
@@ -51,7 +54,7 @@ async function open(t: ExecutionContext, of: Side, term: number): Promise<Cluste
   return links;
 }
 
-/** A node's port; `via` hands its links on. */
+/** Listens on a node's port. `via` forwards the incoming links. */
 async function listen(
   t: ExecutionContext,
   of: Side,
@@ -96,7 +99,7 @@ const ask = (from: ClusterLinks, to: string): Promise<unknown> =>
     from.peers.request(to, 'echo', 'a word', { timeoutMs: 10_000 }).catch(() => undefined),
   );
 
-test('link names say who dials, and others are none', (t) => {
+test('parseLinkName recovers the dialing member from a link name, and rejects other names', (t) => {
   for (const name of [
     { member: 'a', federationId: FEDERATION },
     { member: 'b-1.2', federationId: FEDERATION, back: 7 },
@@ -106,7 +109,7 @@ test('link names say who dials, and others are none', (t) => {
     t.is(parseLinkName(text), undefined, text);
 });
 
-test('a cluster that cannot be dialed is asked, and gets streams; its new leader takes the place of the old one', async (t) => {
+test("a cluster that cannot be dialed still receives requests and streams, and its new leader's link replaces the old one", async (t) => {
   const a = await side('amsterdam');
   const b = await side('berlin');
   introduce(b, a, await listen(t, a));
@@ -129,7 +132,7 @@ test('a cluster that cannot be dialed is asked, and gets streams; its new leader
   await t.throwsAsync(far.peers.request('amsterdam', 'echo', 'late', { timeoutMs: 5000 }));
 });
 
-test('a link goes through a node that does not lead, and a removed cluster is told so', async (t) => {
+test('a federation link is relayed through a node that is not the leader, and a removed cluster is notified of its removal', async (t) => {
   const a = await side('amsterdam');
   const b = await side('berlin');
   const address = await listen(t, a, (link, pass) => {
@@ -155,7 +158,7 @@ test('a link goes through a node that does not lead, and a removed cluster is to
   );
 });
 
-test('a certificate that is not the pinned one lets nobody in', async (t) => {
+test('a federation link is rejected if its certificate is not the pinned one', async (t) => {
   const a = await side('amsterdam');
   const b = await side('berlin');
   const c = await side('cairo');

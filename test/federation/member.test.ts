@@ -1,4 +1,7 @@
-/** A cluster's member over a long time: what it keeps in the cluster's store is bounded, and enough. */
+/**
+ * Checks that the data a federation member keeps in its cluster's store stays bounded over time, and is enough to
+ * recover.
+ */
 import test from 'ava';
 
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -9,7 +12,7 @@ const OBJECTS = 13;
 const OBJECT_BYTES = 60_000;
 const WRITES = 140;
 
-test('the log is cut off behind snapshots, and the next leader of the cluster finds everything', async (t) => {
+test("the federation log is truncated after snapshots, and the cluster's next leader recovers all data", async (t) => {
   const { world, member, cluster } = await found();
   const stored = (): number =>
     cluster.store
@@ -27,7 +30,7 @@ test('the log is cut off behind snapshots, and the next leader of the cluster fi
     if (write % 16 === 0) most = Math.max(most, stored());
   }
   t.true(most < 7 * 1024 * 1024, `${most} bytes in the store after ${WRITES * OBJECT_BYTES} were written`);
-  // Nothing tells the member that its cluster has another leader now.
+  // The old member is not notified that its cluster now has another leader.
   const next = await found(cluster);
   const view = next.member.federation.reader.local();
   for (let write = WRITES - OBJECTS; write < WRITES; write += 1) {

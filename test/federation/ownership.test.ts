@@ -1,4 +1,6 @@
-/** A cluster writes its own records, and asks for changes of the others'. */
+/**
+ * Checks that a cluster may write only its own federation records, and must request changes to those of other clusters.
+ */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
@@ -40,7 +42,7 @@ const REFUSED: [string, Operation, RegExp][] = [
 for (const [title, operation] of ALLOWED) test(`allowed: ${title}`, (t) => t.is(refusal(operation), undefined));
 for (const [title, operation, why] of REFUSED) test(`refused: ${title}`, (t) => t.regex(refusal(operation) ?? '', why));
 
-test('a change that was worked out from an older record is left to the store, which does nothing', (t) => {
+test("ownershipViolation lets a change based on an outdated revision through, because the store's condition will reject it", (t) => {
   const replica = memoryReplica();
   const write = (replicas: number): unknown =>
     replica.apply([{ conditions: [], operations: [putRecord(WEB, { home: 'a', replicas })] }]);
@@ -62,7 +64,7 @@ test('a change that was worked out from an older record is left to the store, wh
   t.regex(wish(revision + 2) ?? '', /object of cluster a/, 'a revision that does not exist yet');
 });
 
-test('the leader refuses the proposal of another cluster, and says it once', async (t) => {
+test("the federation leader rejects a proposal that writes another cluster's record, and logs that once", async (t) => {
   const handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   const log = memoryLog();
   const peers = ownedPeers({ onRequest: (method, handle) => void handlers.set(method, handle) } as Peers, {
@@ -84,7 +86,7 @@ test('the leader refuses the proposal of another cluster, and says it once', asy
     });
   t.is(taken.length, 0);
   await propose(putRecord('members/b', {}));
-  // The replica says itself what is wrong with nonsense.
+  // A malformed proposal is passed on, because the replica reports that error itself.
   await handlers.get(PROPOSE_METHOD)!('b', null);
   t.is(taken.length, 2);
 });

@@ -18,7 +18,7 @@ diskContract(test, 'cluster disk', async () => ({ disk: await open(memoryReplica
   isDirectory: false,
 });
 
-test('only what was synced is there when another leader opens the disk', async (t) => {
+test('when a new leader opens the cluster disk, it finds only the data that was synced', async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster);
   await disk.makeDirectory('log');
@@ -31,7 +31,7 @@ test('only what was synced is there when another leader opens the disk', async (
   t.is(read(await (await again.open('log/a')).read(0, 99)), 'kept');
 });
 
-test('a deposed leader writes nothing', async (t) => {
+test('a deposed leader cannot write to the cluster disk', async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster);
   const file = await disk.open('vote', { create: true });
@@ -44,7 +44,7 @@ test('a deposed leader writes nothing', async (t) => {
   await t.throwsAsync(file.write(0, [text('x')]), { code: 'DISK_IO' }, 'the disk stays failed');
 });
 
-test('an earlier opening in the same term writes nothing either', async (t) => {
+test('an earlier handle of the cluster disk cannot write after the disk is reopened in the same term', async (t) => {
   const cluster = memoryReplica();
   const former = await open(cluster);
   t.true(await former.isHeld());
@@ -60,7 +60,7 @@ test('an earlier opening in the same term writes nothing either', async (t) => {
   t.is(read(await (await (await open(cluster)).open('a')).read(0, 99)), 'second');
 });
 
-test('random writes, truncations, renames and openings leave the bytes of a plain array', async (t) => {
+test('after random writes, truncations, renames and reopenings, a cluster disk file matches a plain byte array', async (t) => {
   const cluster = memoryReplica({ keepsLog: false });
   let disk = await open(cluster);
   let expected = new Uint8Array(0);
@@ -104,7 +104,7 @@ test('random writes, truncations, renames and openings leave the bytes of a plai
   }
 });
 
-test('an appended entry costs the cluster little more than its bytes, and zeros cost nothing', async (t) => {
+test('an append to the cluster disk proposes little more than its own bytes, and zeros are not stored', async (t) => {
   const cluster = memoryReplica();
   let bytes = 0;
   const proposer: MemoryReplica['proposer'] = {
@@ -129,7 +129,7 @@ test('an appended entry costs the cluster little more than its bytes, and zeros 
   }
 });
 
-test('files whose syncs may wait go with the next sync of another', async (t) => {
+test('on the cluster disk, a file whose sync may be deferred is committed with the next sync of another file', async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster, 1, (path) => path === 'note');
   const note = await disk.open('note', { create: true });
@@ -144,7 +144,7 @@ test('files whose syncs may wait go with the next sync of another', async (t) =>
   t.is(read(await (await (await open(cluster)).open('note')).read(0, 99)), 'up to 1');
 });
 
-test('removed files leave nothing in the store, nor does a removed disk', async (t) => {
+test('removing a file or the whole cluster disk leaves no keys of it in the store', async (t) => {
   const cluster = memoryReplica();
   const disk = await open(cluster);
   const keys = (): string[] =>
@@ -163,7 +163,7 @@ test('removed files leave nothing in the store, nor does a removed disk', async 
   t.deepEqual(keys(), []);
 });
 
-test('a full disk refuses the write, and takes others again when something was removed', async (t) => {
+test('a full cluster disk rejects writes, and accepts them again after a file is removed', async (t) => {
   const disk = await open(memoryReplica({ keepsLog: false }));
   const file = await disk.open('a', { create: true });
   const free = await disk.freeBytes();

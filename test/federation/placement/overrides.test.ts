@@ -1,4 +1,4 @@
-/** What differs between the copies of an object. */
+/** Tests of override policies, which make the copies of a propagated object differ between clusters. */
 import test from 'ava';
 import { type ImageOverrider, imageWith } from '#src/federation/placement/image-overrider.ts';
 import type { Overriders } from '#src/federation/placement/overriders.ts';
@@ -33,7 +33,7 @@ for (const [image, change, want] of IMAGES) {
     t.is(imageWith(image, change), want));
 }
 
-test('each way of overriding changes the copy, not the object', (t) => {
+test("each kind of overrider changes the cluster's copy and leaves the original object unchanged", (t) => {
   const before = structuredClone(web);
   const copy = overridden(
     web,
@@ -59,7 +59,7 @@ test('each way of overriding changes the copy, not the object', (t) => {
   });
 });
 
-test('a text with YAML in it is changed by its fields', (t) => {
+test('a fieldOverrider changes one field inside a YAML string in a ConfigMap', (t) => {
   const map = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
@@ -71,7 +71,7 @@ test('a text with YAML in it is changed by its fields', (t) => {
   t.is(copy.data['a.yaml'], 'x: 7\ny: 2\n');
 });
 
-test('the rest of a YAML text keeps its meaning for kubectl and for readers of YAML 1.2', (t) => {
+test('a fieldOverrider preserves the meaning of the other YAML fields for kubectl and for YAML 1.2 parsers', (t) => {
   const kept =
     'mode: 0400\ncountry: "no"\non: off\n"y": 1.10\nid: 12345678901234567890\nlist:\n  - -1\n  - null\n  - a\n';
   const map = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'm', namespace: 'shop' }, data: { a: kept } };
@@ -80,7 +80,7 @@ test('the rest of a YAML text keeps its meaning for kubectl and for readers of Y
   t.is(copy.data.a, `${kept}new:\n  "n": "yes"\n  b: true\n  c: null\n  d: "1"\n  e: 1.5\n`);
 });
 
-test('the most precise policy of the namespace has the last word, and only for its clusters', (t) => {
+test('the most specific OverridePolicy of the namespace wins, but only in its target clusters', (t) => {
   const replicas = (value: number): Overriders => ({
     plaintext: [{ path: '/spec/replicas', operator: 'replace', value }],
   });
@@ -96,7 +96,7 @@ test('the most precise policy of the namespace has the last word, and only for i
   t.is(overridden(web, policies, member('b')).spec.replicas, 4);
 });
 
-test('an override that does not fit names its policy, its field and the object', (t) => {
+test('an override that cannot be applied fails with an error that names the policy, the overrider and the object', (t) => {
   const wrong = policy('p', { plaintext: [{ path: '/spec/none/x', operator: 'replace', value: 1 }] });
   const error = t.throws(() => overridden(web, [wrong], member('a')));
   t.true(isFault(error) && error.code === 'FEDERATION_OVERRIDE');

@@ -1,4 +1,7 @@
-/** Where an object of the federation runs, and with how many replicas. The cases follow Karmada's documented behaviour. */
+/**
+ * Tests of placement: which clusters run a propagated object, and with how many replicas. The cases follow Karmada's
+ * documented behaviour.
+ */
 import test from 'ava';
 import { divideByWeight } from '#src/federation/placement/division.ts';
 import { place, type Placed, type PlaceInput } from '#src/federation/placement/place.ts';
@@ -26,19 +29,19 @@ const DIVISIONS: [replicas: number, weights: number[], want: number[]][] = [
   [3_000_001, [1, 2], [1_000_000, 2_000_001]],
 ];
 for (const [replicas, weights, want] of DIVISIONS) {
-  test(`${replicas} replicas by ${weights.join(':')} are ${want.join(', ')}`, (t) => {
+  test(`divideByWeight splits ${replicas} replicas with weights ${weights.join(':')} into ${want.join(', ')}`, (t) => {
     const clusters = weights.map((weight, i) => ({ name: `m${i}`, weight }));
     t.deepEqual([...divideByWeight(replicas, clusters, 'u').values()], want);
   });
 }
 
-test('a remainder does not always go to the first name', (t) => {
+test('divideByWeight does not always give the remaining replica to the first cluster by name', (t) => {
   const equal = ['a', 'b'].map((name) => ({ name, weight: 1 }));
   const winners = ['u1', 'u2', 'u3', 'u4'].map((uid) => divideByWeight(5, equal, uid).get('a'));
   t.deepEqual(new Set(winners), new Set([2, 3]));
 });
 
-test('without a placement each cluster has all replicas', (t) => {
+test('without replicaScheduling, every selected cluster runs all replicas', (t) => {
   t.deepEqual(sharesOf(placed(undefined)), { a: 6, b: 6, c: 6 });
   t.deepEqual(sharesOf(placed({ clusterAffinity: { clusterNames: ['a', 'c'], exclude: ['c'] } })), { a: 6 });
 });
@@ -53,7 +56,7 @@ const weighted = (list: [string, number][]): Placement => ({
   },
 });
 
-test('static weights give nothing to a cluster that none names, and do not ask for room', (t) => {
+test('static weights give no replicas to an unlisted cluster and ignore free capacity', (t) => {
   const members = [member('a', { pods: 0 }), member('b'), member('c')];
   t.deepEqual(
     sharesOf(
@@ -76,7 +79,7 @@ const dynamic = (more: Placement = {}): Placement => ({
 });
 const aggregated: Placement = { replicaScheduling: { replicaDivisionPreference: 'Aggregated' } };
 
-test('by free room: what runs stays, and only the difference is divided', (t) => {
+test('dynamic weights leave running replicas in place and divide only the difference by free capacity', (t) => {
   const members = [member('a', { pods: 10 }), member('b', { pods: 20 })];
   t.deepEqual(sharesOf(placed(dynamic(), { members, replicas: 9 })), { a: 3, b: 6 });
   t.deepEqual(sharesOf(placed(dynamic(), { members, replicas: 9, current: new Map([['a', 6]]) })), { a: 7, b: 2 });
@@ -102,19 +105,19 @@ test('by free room: what runs stays, and only the difference is divided', (t) =>
   t.deepEqual(sharesOf(placed(dynamic(), { members, replicas: 9, current: same, isFresh: true })), { a: 4, b: 5 });
 });
 
-test('aggregated: as few clusters as can hold all replicas', (t) => {
+test('Aggregated placement uses the fewest clusters that can hold all replicas', (t) => {
   const members = [member('a', { pods: 4 }), member('b', { pods: 8 }), member('c', { pods: 5 })];
   t.deepEqual(sharesOf(placed(aggregated, { members, replicas: 8 })), { b: 8 });
   t.deepEqual(sharesOf(placed(aggregated, { members, replicas: 13 })), { b: 8, c: 5 });
   t.deepEqual(sharesOf(placed(aggregated, { members, replicas: 6, current: new Map([['c', 5]]) })), { c: 6 });
 });
 
-test('too little room in all clusters leaves everything as it is', (t) => {
+test('placement is Unschedulable when all clusters together lack capacity for the replicas', (t) => {
   const result = placed(dynamic(), { members: [member('a', { pods: 2 })], replicas: 5 });
   t.deepEqual(result, { reason: 'Unschedulable', message: 'the clusters have no room for 3 of the replicas' });
 });
 
-test('room is counted for each node', (t) => {
+test('placement counts free capacity per node, so a replica that fits no single node is Unschedulable', (t) => {
   const halves = member('a', {
     free: [
       { pods: 9, cpu: 900 },
@@ -129,7 +132,7 @@ test('room is counted for each node', (t) => {
   t.is(place({ ...input, placement: dynamic() }).reason, 'Unschedulable');
 });
 
-test('taints keep new placements away, and leave what runs', (t) => {
+test('a NoSchedule cluster taint blocks new placements unless tolerated, and keeps replicas that already run', (t) => {
   const tainted = member('a', { taints: [{ key: 'k', value: 'v', effect: 'NoSchedule' }] });
   const members = [tainted, member('b')];
   t.deepEqual(sharesOf(placed({}, { members })), { b: 6 });
@@ -138,7 +141,7 @@ test('taints keep new placements away, and leave what runs', (t) => {
   t.deepEqual(sharesOf(placed({ clusterTolerations: [{ operator: 'Exists' }] }, { members })), { a: 6, b: 6 });
 });
 
-test('when no cluster fits, each is named with its reason', (t) => {
+test('when no cluster fits, the placement message lists each cluster with its reason', (t) => {
   const members = [member('a', { isLeaving: true }), member('b', { serves: new Set(['v1/Pod']) }), member('c')];
   t.is(
     sharesOf(placed({ clusterAffinity: { exclude: ['c'] } }, { members })),
@@ -146,7 +149,7 @@ test('when no cluster fits, each is named with its reason', (t) => {
   );
 });
 
-test('groups of affinities are used in order, and an earlier one is not tried again', (t) => {
+test('clusterAffinities groups are tried in order, and placement never returns to an earlier group', (t) => {
   const clusterAffinities = ['a', 'b'].map((name) => ({ affinityName: `group-${name}`, clusterNames: [name] }));
   const first = placed({ clusterAffinities });
   t.like(first, { reason: 'Success', affinityName: 'group-a' });
@@ -156,7 +159,7 @@ test('groups of affinities are used in order, and an earlier one is not tried ag
   t.deepEqual(sharesOf(placed({ clusterAffinities }, { affinityName: 'group-b' })), { b: 6 });
 });
 
-test('overflow takes only what the clusters before it cannot hold', (t) => {
+test('overflowAffinities clusters get only the replicas that the preferred clusters cannot hold', (t) => {
   const overflowAffinities = [{ affinityName: 'cloud', clusterNames: ['c'] }];
   const clusterAffinities = [{ affinityName: 'own', clusterNames: ['a'], overflowAffinities }];
   const members = [member('a', { pods: 4 }), member('b'), member('c')];
@@ -172,7 +175,7 @@ const REGIONS = [
   member('nowhere'),
 ];
 
-test('spread by region takes the best regions, and a cluster of each first', (t) => {
+test('a spread constraint by region picks the best regions and at least one cluster from each', (t) => {
   const spreadConstraints = [
     { spreadByField: 'region', minGroups: 2, maxGroups: 2 } as const,
     { spreadByField: 'cluster', minGroups: 2, maxGroups: 2 } as const,
@@ -183,7 +186,7 @@ test('spread by region takes the best regions, and a cluster of each first', (t)
   t.is(sharesOf(placed({ spreadConstraints: four }, { members: REGIONS })), message);
 });
 
-test('regions with too few clusters give way to others', (t) => {
+test('a spread constraint skips a region with too few clusters in favour of another region', (t) => {
   const spreadConstraints = [
     { spreadByField: 'region', minGroups: 1, maxGroups: 1 } as const,
     { spreadByField: 'cluster', minGroups: 2 } as const,
@@ -192,7 +195,7 @@ test('regions with too few clusters give way to others', (t) => {
   t.deepEqual(sharesOf(placed({ spreadConstraints }, { members: REGIONS, current })), { 'eu-1': 6, 'eu-2': 6 });
 });
 
-test('a limit of clusters takes those with room for all replicas', (t) => {
+test('a spread constraint with maxGroups picks clusters that have capacity for all replicas', (t) => {
   const spreadConstraints = [{ spreadByField: 'cluster', maxGroups: 1 } as const];
   const members = [member('a', { pods: 2 }), member('b', { pods: 9 })];
   const current = new Map([['a', 2]]);
@@ -200,7 +203,7 @@ test('a limit of clusters takes those with room for all replicas', (t) => {
   t.deepEqual(sharesOf(placed({ spreadConstraints: [{}] })), { a: 6, b: 6, c: 6 }, 'no maxGroups: no limit');
 });
 
-test('a kind without replicas goes whole to each cluster', (t) => {
+test('an object of a kind without replicas is placed in every cluster', (t) => {
   const input = { workload: { ...workload, replicas: undefined, type: 'v1/ConfigMap' }, placement: dynamic() };
   t.deepEqual(sharesOf(place({ ...input, members: THREE, current: new Map() })), { a: 0, b: 0, c: 0 });
 });

@@ -1,4 +1,4 @@
-/** The end of UDP Services of other clusters on a node, between real sockets of this machine. */
+/** Tests of the node's outlet for UDP Services of other clusters, using real sockets on this machine. */
 import { once } from 'node:events';
 import { createSocket } from 'node:dgram';
 import { connect, createServer, type AddressInfo } from 'node:net';
@@ -7,7 +7,7 @@ import { DatagramOutlet, type Way } from '#src/federation/relay/datagrams.ts';
 
 const HOST = '127.0.0.1';
 
-test('an outlet that closes while another cluster is dialled leaves no connection to it', async (t) => {
+test('a DatagramOutlet that is closed while it dials another cluster destroys the late connection', async (t) => {
   const asked = Promise.withResolvers<void>();
   const dialled = Promise.withResolvers<Way | undefined>();
   const outlet = new DatagramOutlet({

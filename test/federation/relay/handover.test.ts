@@ -1,4 +1,4 @@
-/** Connections through a relay outlive its node, and the relay of the restarted node takes new ones. */
+/** Tests that relayed connections survive a node exit, and that the restarted node's relay accepts new connections. */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { once } from 'node:events';
@@ -38,7 +38,7 @@ async function open(port: number): Promise<Socket | undefined> {
   return answer === 'hello' ? socket : undefined;
 }
 
-test('a relay goes on without its node, hands over to the next one, and ends with its file', async (t) => {
+test('a relay keeps serving after its node exits, hands its port to the next relay, and exits when its file is removed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-relay-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const companions = createCompanions({ directory });
@@ -50,7 +50,7 @@ test('a relay goes on without its node, hands over to the next one, and ends wit
   const port = await freePort();
   const outlet = await freePort();
   const service = (echo.address() as AddressInfo).port;
-  // One relay is both sides here.
+  // In this test, one relay acts as both the importing and the exporting cluster.
   const table: RelayTable = {
     peers: { self: { authorityPem: authority.certificatePem, addresses: [`${host}:${port}`] } },
     outlets: [{ port: outlet, service: 'shop/echo', servicePort: service, clusters: ['self'] }],

@@ -1,4 +1,4 @@
-/** Connections to Services of other clusters, over real sockets on loopback. */
+/** Tests of relayed connections to Services of other clusters, using real loopback sockets. */
 import { createSocket, type Socket as Datagrams } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
@@ -48,7 +48,7 @@ async function ask(port: number, text: string): Promise<string> {
   return answer;
 }
 
-test('a node that does not answer is avoided, and an outlet that another process had is taken over', async (t) => {
+test('the relay avoids an unresponsive peer node, and takes over an outlet port once another process releases it', async (t) => {
   const web = await listen((socket) => socket.end('hello'));
   let dials = 0;
   const held: Socket[] = [];
@@ -71,13 +71,13 @@ test('a node that does not answer is avoided, and an outlet that another process
   other.close();
   await eventually('the outlet is open', 15_000, async () => (await ask(other.port, '')) === 'hello');
   for (let i = 0; i < 4; i += 1) t.is(await ask(other.port, ''), 'hello');
-  // On a busy machine the time is over for which it is avoided.
+  // On a busy machine the avoidance period can expire, so the hung node may be dialled more than once.
   t.true(dials < 5, `${dials} dials for 5 connections`);
   for (const socket of held) socket.destroy();
   for (const one of [web, hung, here.relay, there.relay]) one.close();
 });
 
-test('a Pod reaches a Service of another cluster, and only what that exports', async (t) => {
+test('the relay connects a client to a Service of another cluster, but only to Services and ports that the cluster exports', async (t) => {
   const web = await listen((socket) => {
     let text = '';
     socket.on('data', (part) => (text += String(part)));
@@ -113,7 +113,7 @@ test('a Pod reaches a Service of another cluster, and only what that exports', a
   for (const one of [web, hidden, here.relay, there.relay]) one.close();
 });
 
-/** An address of UDP, and what a client of it hears. */
+/** Opens a UDP socket and returns it with its port. */
 async function datagrams(port = 0): Promise<{ socket: Datagrams; port: number }> {
   const socket = createSocket('udp4');
   socket.bind(port, host);
@@ -122,11 +122,11 @@ async function datagrams(port = 0): Promise<{ socket: Datagrams; port: number }>
 }
 
 async function askDatagram(client: Datagrams, port: number, text: string): Promise<string> {
-  // An earlier question may have been asked, and answered, more than once.
+  // An earlier request may have been sent and answered more than once, so match the response by its text.
   const answer = new Promise<string>((resolve) => {
     client.on('message', (bytes) => String(bytes).endsWith(text) && resolve(String(bytes)));
   });
-  // The outlet may not be open yet, and the first connection takes a moment: clients of UDP ask again.
+  // The outlet may not be open yet and the first connection takes a moment, so resend as UDP clients do.
   const again = setInterval(() => client.send(text, port, host), 200);
   client.send(text, port, host);
   const found = await answer;
@@ -134,7 +134,7 @@ async function askDatagram(client: Datagrams, port: number, text: string): Promi
   return found;
 }
 
-test('datagrams reach a Service of another cluster, and each client gets its own answers', async (t) => {
+test('the relay forwards UDP datagrams to a Service of another cluster and returns each response to the right client', async (t) => {
   const here = await cluster();
   const there = await cluster();
   const nothing: RelayTable = { peers: {}, outlets: [], exported: {} };
@@ -161,7 +161,7 @@ test('datagrams reach a Service of another cluster, and each client gets its own
   for (const one of [here.relay, there.relay]) one.close();
 });
 
-test('a cluster without power costs one request a second, and the next ones nothing', async (t) => {
+test('the relay serves every request from the next cluster when one cluster is unresponsive, and stops dialling that one first', async (t) => {
   const web = await listen((socket) => socket.end('hello'));
   const held: Socket[] = [];
   const dark = await Promise.all([1, 2, 3].map(() => listen((socket) => void held.push(socket))));

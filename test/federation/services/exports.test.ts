@@ -1,4 +1,7 @@
-/** Exports of one name from several clusters become one Service, by the rules of KEP-1645. */
+/**
+ * Tests that exports of the same Service name from several clusters are merged into one Service by the rules of
+ * KEP-1645.
+ */
 import test from 'ava';
 import type { Service } from '#src/api/objects/service.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
@@ -22,14 +25,14 @@ const exported = (second: number, more: Partial<ExportRecord> = {}): ExportRecor
 });
 const merged = (some: Record<string, ExportRecord>) => mergeExports(new Map(Object.entries(some)));
 
-test('exports that are alike are one Service without a conflict', (t) => {
+test('mergeExports merges identical exports into one Service without conflicts', (t) => {
   const all = merged({ b: exported(2), a: exported(1, { ready: 0 }) });
   t.deepEqual(all.clusters, ['a', 'b']);
   t.deepEqual(all.conflicts, []);
   t.deepEqual(all.behind.get('TCP/80'), ['b'], 'only where something answers');
 });
 
-test('ports are joined; of two that clash that of the oldest export stays', (t) => {
+test('mergeExports unites the ports, and on a PortConflict keeps the port of the oldest export', (t) => {
   const young = exported(2, { ports: [port('http', 8080), port('admin', 90)] });
   const all = merged({ a: young, b: exported(1) });
   t.deepEqual(all.ports, [port('http', 80), port('admin', 90)]);
@@ -37,7 +40,7 @@ test('ports are joined; of two that clash that of the oldest export stays', (t) 
   t.deepEqual(all.conflicts, ['PortConflict']);
 });
 
-test('the oldest export decides what cannot be joined', (t) => {
+test('mergeExports takes conflicting type, session affinity and labels from the oldest export and reports the conflicts', (t) => {
   const all = merged({
     a: exported(2, { type: 'Headless', sessionAffinity: 'ClientIP', labels: { x: '1' } }),
     b: exported(1),
@@ -47,7 +50,7 @@ test('the oldest export decides what cannot be joined', (t) => {
   t.deepEqual(all.conflicts, ['TypeConflict', 'SessionAffinityConflict', 'LabelsConflict']);
 });
 
-test('what a Service tells of itself', (t) => {
+test('invalidExport rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
   const service = (spec: object): Service => ({ metadata: { name: 'web' }, spec }) as Service;
   t.is(invalidExport(undefined), 'NoService');
   t.is(invalidExport(service({ type: 'ExternalName' })), 'InvalidServiceType');
@@ -61,7 +64,7 @@ test('what a Service tells of itself', (t) => {
   });
 });
 
-test('an export that no cluster of this kind would tell is left out, and the others stay', async (t) => {
+test('exportsIn skips malformed export records and those of unknown clusters, and keeps the valid ones', async (t) => {
   const { proposer, reader } = memoryReplica();
   const good = exported(1);
   const told: [string, object][] = [

@@ -1,10 +1,10 @@
-/** The relay of a node is made known to other clusters, also when the cluster has no leader at first. */
+/** Tests that a node's relay is announced to other clusters, even when the cluster has no leader at first. */
 import test from 'ava';
 import { RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
 import { runFor } from '#test/support/virtual.ts';
 
-test('a relay that could not be announced is announced later, and not after its end', async (t) => {
+test('RelaySupervisor retries a failed relay announcement, and stops retrying once it is stopped', async (t) => {
   const { clock, log, world } = objectsFixture();
   const tries: number[] = [];
   let tell: (message: unknown) => void = () => undefined;

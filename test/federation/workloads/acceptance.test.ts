@@ -1,4 +1,7 @@
-/** Two clusters whose administrators do not trust each other: what one wants to have in the other, and what comes of it. */
+/**
+ * Tests with clusters whose administrators do not trust each other: which propagated objects the receiving cluster
+ * accepts, and which it rejects.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { RoleBinding } from '#src/api/objects/access.ts';
@@ -21,7 +24,7 @@ type Fields = { kind: string; metadata: { name: string; namespace?: string; labe
   unknown
 >;
 
-/** What a cluster writes that does not ask its own program whether it may. */
+/** Writes an object into the shared state directly, as a cluster that bypasses its own checks would. */
 async function send(c: Clusters, object: Fields): Promise<void> {
   const record = {
     home: 'b',
@@ -46,7 +49,7 @@ function workload(name: string, pod: object, namespace = 'new'): Fields {
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name, namespace }, spec };
 }
 
-/** What cluster `a` tells of it; undefined: nothing yet. */
+/** Returns the status that cluster `a` reports for the object, or undefined if it has reported none yet. */
 function told(c: Clusters, object: Fields): { applied: boolean; message?: string } | undefined {
   return c.record(`shares/a/${keyOfObject(object as KubeObject)}`) as never;
 }
@@ -193,13 +196,13 @@ const REFUSED: [string, Fields][] = [
   ['work in a namespace that was there', workload('theirs', podSpec(), 'pay')],
 ];
 
-test('a cluster refuses what gives rights or runs on its control plane, whatever the sender has checked', async (t) => {
+test('a cluster rejects propagated objects that grant permissions or run on its control plane, whatever the sender checked', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
-  // Its own program would take the records away.
+  // Disconnect cluster `b`, because its own controller would delete the forged records.
   c.by['b']!.cut(true);
   await a.run(a.admin.create(NAMESPACES, { metadata: { name: 'pay' } }));
-  // Rights for an account that may come later.
+  // Grant permissions to a ServiceAccount that may be created later.
   const subjects = [{ kind: 'ServiceAccount', name: 'robot', namespace: 'new' }];
   await a.run(
     a.admin.create(rbac('clusterrolebindings'), {
@@ -222,7 +225,7 @@ test('a cluster refuses what gives rights or runs on its control plane, whatever
   t.true(items.some(({ reason, message }) => reason === 'NotAccepted' && message.includes('ClusterRoleBinding eve')));
 });
 
-test('a namespace that was there takes part when its cluster agrees, and then only with what is ordinary', async (t) => {
+test('an existing namespace receives propagated objects only after its cluster accepts it, and then only unprivileged kinds', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -282,7 +285,7 @@ test('a namespace that was there takes part when its cluster agrees, and then on
   t.is(await password(), 'of a', 'the rest stays as it is');
 });
 
-test('what is accepted of one cluster is not accepted from others in its name', async (t) => {
+test("a kind accepted from one cluster is rejected when another cluster sends it in that cluster's name", async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -294,7 +297,7 @@ test('what is accepted of one cluster is not accepted from others in its name', 
     metadata: { name },
     value: 7,
   });
-  // The cluster that leads the federation can repeat what b has once signed.
+  // The cluster that leads the federation can replay a record that `b` once signed.
   b.cut(true);
   await send(c, priority('forged'));
   await c.pass(4_000);
@@ -314,7 +317,7 @@ test('what is accepted of one cluster is not accepted from others in its name', 
   t.true(await isThere(a, priority('real')));
   t.false(await isThere(a, priority('forged')));
   t.false(await isThere(c.by['c']!, priority('real')), 'another cluster has not accepted it');
-  // What is here stays while b cannot be asked, also when all is judged again.
+  // An accepted object remains while `b` is unreachable, even when a new leader re-evaluates all records.
   b.cut(true);
   a.leadAnew();
   await a.run(a.admin.create(rbac('clusterroles'), { metadata: { name: 'any' }, rules: [] } as unknown as KubeObject));
@@ -322,11 +325,11 @@ test('what is accepted of one cluster is not accepted from others in its name', 
   t.true(await isThere(a, priority('real')));
   t.like(told(c, priority('real')), { applied: true });
 
-  // Somebody else removes b, and comes under its name.
+  // A cluster that removes `b` and rejoins under its name has another certificate, and so another user name.
   t.not(userOf('b', 'the certificate of b'), userOf('b', 'another'));
 });
 
-test('others change at home what was spread, and get nothing that is beside it', async (t) => {
+test('an edit from another cluster reaches the owner cluster unless it adds privileges, Secrets or host paths', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const namespace = 'shop';
@@ -367,7 +370,7 @@ test('others change at home what was spread, and get nothing that is beside it',
   );
 });
 
-test('after an upgrade ordinary workloads go on, and what an earlier release let in is told', async (t) => {
+test('after an upgrade ordinary objects still sync, while privileged copies from the earlier release are deleted or reported', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -395,7 +398,7 @@ test('after an upgrade ordinary workloads go on, and what an earlier release let
   const quota = { metadata: { name: 'most' }, spec: { hard: { pods: '9' } } } as unknown as KubeObject;
   await a.run(a.admin.create(quotas, quota, { namespace }));
   await c.pass(5_000);
-  // As that release has left it: every object is a copy, and nothing says what is accepted.
+  // Recreate the state that the earlier release left: every object has a copy, and no binding records what is accepted.
   const labels = { 'kontiki/home': 'a' };
   await b.run(b.admin.create(rbac('clusterrolebindings'), { ...eve, metadata: { name: 'eve', labels } }));
   await b.run(b.admin.create(quotas, { ...quota, metadata: { name: 'most', labels } }, { namespace }));
@@ -421,7 +424,7 @@ test('after an upgrade ordinary workloads go on, and what an earlier release let
   );
 });
 
-test('replicas that a cluster does not accept run in the others, until it does', async (t) => {
+test('replicas that a cluster has not accepted run in the other clusters, and are rebalanced once it accepts them', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -452,7 +455,7 @@ test('replicas that a cluster does not accept run in the others, until it does',
   t.deepEqual(await pods(), [2, 2, 2]);
 });
 
-test('a namespace that one cluster has begun elsewhere is closed to another team with one of the same name', async (t) => {
+test("a namespace propagated from one cluster rejects objects from another cluster's namespace of the same name until accepted", async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const third = c.by['c']!;
   const namespace = 'pay';
@@ -469,7 +472,7 @@ test('a namespace that one cluster has begun elsewhere is closed to another team
   const names = async (): Promise<unknown[]> =>
     (await third.run(third.admin.list(CONFIG_MAPS, { namespace }))).items.map(({ metadata }) => metadata?.name);
   t.deepEqual(await names(), ['of-a']);
-  // It was removed, and comes again with another certificate.
+  // Simulate that cluster `a` was removed and has rejoined with another certificate.
   const writer = { client: third.admin, term: 1 };
   const certificateOf = (name: string): string => `another certificate of ${name}`;
   await third.run(accept(writer, { ...third.federation, certificateOf }, { from: 'a' }));

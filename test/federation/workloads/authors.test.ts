@@ -1,4 +1,7 @@
-/** "What another site can do" in docs/federation.md: cluster `a` leads, and writes into the shared state whatever it likes. */
+/**
+ * Tests for "What another site can do" in docs/federation.md. Cluster `a` leads the federation and writes arbitrary
+ * records into the shared state.
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
@@ -31,7 +34,7 @@ async function refusals({ run, admin }: Cluster): Promise<string> {
   return items.flatMap(({ reason, message }) => (reason === 'ChangeRefused' ? [message] : [])).join('\n');
 }
 
-/** `web` of cluster `b` runs in `b` and `c`. */
+/** Creates four clusters, with the Deployment `web` owned by `b` and running in `b` and `c`. */
 async function spread(t: ExecutionContext): Promise<Clusters> {
   const c = await clusters(t, ['a', 'b', 'c', 'd']);
   await createPolicy(c.by['b']!, { clusterAffinity: { clusterNames: ['b', 'c'] } });
@@ -40,14 +43,14 @@ async function spread(t: ExecutionContext): Promise<Clusters> {
   return c;
 }
 
-test('a site cannot write a workload in the name of another, also while that one is away', async (t) => {
+test("a cluster cannot forge a workload in another cluster's name, even while that cluster is unreachable", async (t) => {
   const c = await spread(t);
   const real = storedRecord(c, WEB);
   const forged = { ...real, object: applyMergePatch(real.object, withImage('forged')) } as StoredRecord;
   const { signature: _signature, sites: _sites, ...unsigned } = forged;
   const fresh = { ...unsigned, object: { ...forged.object, metadata: { name: 'fresh', namespace } } };
   c.by['b']!.cut(true);
-  // What `c` knows of `b` is in its store.
+  // Give `c` a new leader, to show that its information about `b` comes from its store and not from memory.
   c.by['c']!.leadAnew();
   c.share('openers/b', { version: 1 });
   c.share('objects/Deployment.apps/default/fresh', fresh);
@@ -77,7 +80,7 @@ test('a site cannot write a workload in the name of another, also while that one
   t.is(c.record('objects/Deployment.apps/default/fresh'), undefined);
 });
 
-test('a site cannot change an object that its policy does not let run there', async (t) => {
+test("a cluster cannot edit a propagated object if the object's policy does not allow it to run in that cluster", async (t) => {
   const c = await spread(t);
   const ways: [RegExp, () => unknown][] = [
     [/does not let the object run in cluster a/, () => shareEdit(c, WEB, withImage('forged'), { signer: 'a' })],
@@ -87,7 +90,7 @@ test('a site cannot change an object that its policy does not let run there', as
       () => c.share(`objects/${WEB}`, { ...storedRecord(c, WEB), edits: [withImage('forged')] }),
     ],
   ];
-  // To say that it has a copy gives it no right.
+  // Reporting that it has a copy does not give cluster `a` permission to edit the object.
   c.by['a']!.stop();
   c.share(`shares/a/${WEB}`, { ...c.record(`shares/c/${WEB}`), revision: undefined });
   for (const [why, write] of ways) {
@@ -105,7 +108,7 @@ test('a site cannot change an object that its policy does not let run there', as
   t.is(await imageIn(c, 'b'), 'two', 'a site that runs it can');
 });
 
-test('a site cannot make a home spread an object that no policy of the home selects', async (t) => {
+test('a forged record cannot make the owner cluster propagate an object that none of its policies selects', async (t) => {
   const c = await spread(t);
   const b = c.by['b']!;
   const own = { metadata: { name: 'own', namespace }, data: { text: 'only-for-b' } };
@@ -124,7 +127,7 @@ test('a site cannot make a home spread an object that no policy of the home sele
   t.is(c.record(key), undefined);
 });
 
-test('the site that leads cannot place a workload outside of its policy, or with more replicas or other labels', async (t) => {
+test('the leading cluster cannot place a workload outside its policy, add replicas or inject labels', async (t) => {
   const c = await spread(t);
   c.by['a']!.stop();
   const { revision: _own, ...placement } = c.record(`placements/${WEB}`) as PlacementRecord & { revision: number };

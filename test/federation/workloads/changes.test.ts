@@ -1,4 +1,4 @@
-/** Objects of several clusters over time: changes that are taken back, new leaders, clusters that go, and objects that are refused. */
+/** Tests of propagated objects over time: reverted edits, leader changes, clusters that leave, and rejected objects. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
@@ -20,7 +20,7 @@ async function patch({ run, admin }: Cluster, resource: ResourceRef, name: strin
 const create = async ({ run, admin }: Cluster, resource: ResourceRef, object: object): Promise<unknown> =>
   await run(admin.create(resource, object as KubeObject));
 
-test('what is added to a copy can be taken back at home, and a new leader changes nothing', async (t) => {
+test('a field added to a copy can be removed again in the owner cluster, and a leader change does not restore it', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -42,7 +42,7 @@ test('what is added to a copy can be taken back at home, and a new leader change
   t.deepEqual([await envOf('a'), await envOf('b')], [[], []]);
 });
 
-test('a change of a copy that the home refuses is undone, and later ones at home arrive', async (t) => {
+test("an edit of a copy that the owner cluster rejects is reverted, and the owner's later edits still propagate", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -67,7 +67,7 @@ test('a change of a copy that the home refuses is undone, and later ones at home
   t.deepEqual(imagesOf(await c.deployment('b')), ['two']);
 });
 
-test('an object that is taken over has nothing left of the one that was there', async (t) => {
+test('conflictResolution Overwrite replaces an existing Deployment without keeping any of its fields', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -81,7 +81,7 @@ test('an object that is taken over has nothing left of the one that was there', 
   t.deepEqual(imagesOf(await c.deployment('a')), ['one']);
 });
 
-test('when a cluster is removed, the others keep what it has spread, as their own', async (t) => {
+test('when an owner cluster is removed, the other clusters keep its propagated objects as their own', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
   await createPolicy(b, HALVES);
@@ -99,7 +99,7 @@ test('when a cluster is removed, the others keep what it has spread, as their ow
   t.deepEqual(await c.pods(), { a: 1, b: 1, c: 0 }, 'it does not come back');
 });
 
-test('a cluster that has left has ordinary objects, and takes part as before when it joins again', async (t) => {
+test('a cluster that leaves the federation runs its objects as ordinary ones, and propagates them again when it rejoins', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
   await createPolicy(b, HALVES);
@@ -119,17 +119,17 @@ test('a cluster that has left has ordinary objects, and takes part as before whe
   t.deepEqual(await c.pods(), { a: 1, b: 1, c: 1 });
 });
 
-test('what was deleted while a cluster was away does not come back from it', async (t) => {
+test('a ConfigMap deleted while a cluster was out of the federation is not propagated back when that cluster rejoins', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
   const resourceSelectors = [{ apiVersion: 'v1', kind: 'ConfigMap' }];
-  // Each has a policy for all that is written there.
+  // Both clusters have a policy that propagates all their ConfigMaps.
   for (const one of [a, b])
     await create(one, POLICIES, { metadata: { name: 'all', namespace }, spec: { resourceSelectors } });
   for (const name of ['old', 'kept']) await create(a, CONFIG_MAPS, { metadata: { name, namespace } });
   await c.pass(5_000);
-  // As when it is restored from a backup: it is removed, and comes with what it had.
+  // Simulate a restore from a backup: `b` is removed and later rejoins with its old objects.
   c.remove('b');
   await b.leave();
   await c.pass(5_000);
@@ -149,7 +149,7 @@ test('what was deleted while a cluster was away does not come back from it', asy
   t.regex(told[0] ?? '', /\(a\) no longer has them: ConfigMap\.\/default\/old;/);
 });
 
-test('with a Namespace that is deleted at home nothing goes that others have in it', async (t) => {
+test("deleting a Namespace in the owner cluster keeps other owners' objects in it", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -166,7 +166,7 @@ test('with a Namespace that is deleted at home nothing goes that others have in 
   t.is((await b.run(b.admin.list(CONFIG_MAPS, { namespace: 'full' }))).items.length > 0, true);
 });
 
-test('an object that cannot be told or changed does not hold up the others', async (t) => {
+test('an immutable ConfigMap, or one whose binding name is too long, does not block the propagation of others', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -174,10 +174,10 @@ test('an object that cannot be told or changed does not hold up the others', asy
   await create(a, POLICIES, { metadata: { name: 'all', namespace }, spec: { resourceSelectors } });
   await create(a, CONFIG_MAPS, { metadata: { name: 'fixed', namespace }, immutable: true, data: { x: '1' } });
   await create(a, CONFIG_MAPS, { metadata: { name: 'free', namespace }, data: { x: '1' } });
-  // The name of its binding would be too long.
+  // The name of this ConfigMap's binding would be too long.
   await create(a, CONFIG_MAPS, { metadata: { name: 'n'.repeat(250), namespace }, data: { x: '1' } });
   await c.pass(5_000);
-  // The copy is made anew, since it cannot be changed either.
+  // Delete the copy of the immutable ConfigMap. It must be recreated, since it cannot be updated either.
   await b.run(b.admin.delete(CONFIG_MAPS, 'fixed', { namespace }));
   await create(b, CONFIG_MAPS, { metadata: { name: 'other', namespace }, data: { x: '1' } });
   await patch(a, CONFIG_MAPS, 'free', { data: { x: '2' } });
@@ -186,7 +186,7 @@ test('an object that cannot be told or changed does not hold up the others', asy
   t.deepEqual(free.data, { x: '2' });
 });
 
-test('only workloads have a status of all clusters', async (t) => {
+test('a propagated HorizontalPodAutoscaler keeps its local status, because only workloads get an aggregated status', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const autoscalers = { group: 'autoscaling', version: 'v2', resource: 'horizontalpodautoscalers' };

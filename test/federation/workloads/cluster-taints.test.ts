@@ -1,4 +1,7 @@
-/** Taints and labels that people set on Cluster objects: what runs moves away without a gap, and comes back when they are gone. */
+/**
+ * Tests of taints and labels that users set on Cluster objects: workloads move away without downtime, and can return
+ * once the taint or label is removed.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
@@ -21,7 +24,7 @@ const taint = async ({ run, admin }: Cluster, name: string, taints: object[]): P
 const taintsIn = async ({ run, admin }: Cluster, name: string): Promise<Tainted['spec']['taints']> =>
   (await run(admin.get<Tainted>(CLUSTERS, name))).spec.taints;
 
-test('a cluster is emptied by a taint that is set in another one, and filled again', async (t) => {
+test('a NoExecute taint set from another cluster drains a cluster, which gets replicas again once the taint is removed', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const { a, b } = c.by as Record<'a' | 'b', Cluster>;
   await createPolicy(b, DIVIDED);
@@ -43,7 +46,7 @@ test('a cluster is emptied by a taint that is set in another one, and filled aga
   await c.pass(2_000);
   t.is((await taintsIn(a, 'c'))?.length, 1, 'an object that somebody deletes comes back whole');
 
-  // Two people, in two clusters, at the same time.
+  // Two users edit taints in two clusters at the same time.
   await Promise.all([taint(a, 'c', []), taint(b, 'a', [{ key: 'full', effect: 'NoSchedule' }])]);
   await c.pass(5_000);
   t.is(await taintsIn(b, 'c'), undefined);
@@ -62,7 +65,7 @@ test('a cluster is emptied by a taint that is set in another one, and filled aga
   t.true((grown['c'] ?? 0) > 0, 'the taint is gone');
 });
 
-test('a taint that is set while a cluster is cut off counts when it is heard again', async (t) => {
+test("a taint set in a disconnected cluster is merged with the other clusters' taints when it reconnects", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const { a, b } = c.by as Record<'a' | 'b', Cluster>;
   b.cut(true);
@@ -76,7 +79,7 @@ test('a taint that is set while a cluster is cut off counts when it is heard aga
     t.deepEqual((await taintsIn(one, 'b'))?.map(({ key }) => key).toSorted(), ['here', 'there']);
 });
 
-test('a label that people set on a Cluster, wherever they are, counts for policies until they take it away', async (t) => {
+test('a label set on a Cluster from any member cluster is matched by policies until it is removed', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const { a, b } = c.by as Record<'a' | 'b', Cluster>;
   const label = async ({ run, admin }: Cluster, tier: string | null): Promise<unknown> =>

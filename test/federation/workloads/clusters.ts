@@ -1,4 +1,4 @@
-/** Clusters with control planes of their own, which share the state of a federation that is always reachable. */
+/** Test fixture: clusters with their own control planes and a shared federation state that is always available. */
 import type { ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
@@ -37,45 +37,51 @@ const POLICIES = { group: 'policy.karmada.io', version: 'v1alpha1', resource: 'p
 export interface Cluster extends ControlPlane {
   name: string;
   federation: Federation;
-  /** What the relays of its nodes are told, the newest last. */
+  /** The routing tables sent to the relays of the cluster's nodes, newest last. */
   tables: (RelayTable | undefined)[];
-  /** Its leader is cut off from the other clusters from now on, or hears them again. */
+  /** Disconnects the cluster's leader from the other clusters, or reconnects it. */
   cut(isCut: boolean): void;
-  /** Its writes of the shared state fail from now on, while it still reads it. */
+  /** Makes the cluster's writes to the shared state fail, while its reads still work. */
   loseWrites(isLosing: boolean): void;
-  /** Its copy of the shared state stands still from now on, while its writes arrive. */
+  /** Freezes the cluster's view of the shared state, while its writes still succeed. */
   lag(isLagging: boolean): void;
-  /** It takes no part any more. */
+  /** Makes the cluster leave the federation. */
   leave(): Promise<void>;
-  /** None of its nodes leads the cluster. */
+  /** Stops the cluster's leader, so that no node leads the cluster. */
   stop(): void;
-  /** Another of its nodes leads the cluster from now on. `spread`: the program of another release. */
+  /** Makes another node the cluster's leader. Pass `spread` to run the propagation code of another release. */
   leadAnew(spread?: typeof propagateWorkloads): void;
 }
 
 export interface Clusters {
-  /** All that the clusters share now, as text. */
+  /** Returns the entire current shared state as text. */
   shared(): string;
-  /** A shared record; undefined: there is none. */
+  /** Returns a record of the shared state, or undefined if there is none. */
   record(key: string): object | undefined;
   /** Writes a record as a cluster of another release would. */
   share(key: string, record: object): void;
   by: Record<string, Cluster>;
   pass(ms: number): Promise<void>;
-  /** How many Pods run in each cluster. */
+  /** Returns the number of Pods that run in each cluster. */
   pods(): Promise<Record<string, number>>;
   deployment(cluster: string): Promise<Deployment>;
-  /** The others remove it from the federation. */
+  /** Removes the cluster from the federation, as the other clusters would. */
   remove(cluster: string): void;
   joinAgain(cluster: string): void;
-  /** Its next leader has another certificate. */
+  /** Gives the cluster a new certificate, which its next leader uses. */
   renew(cluster: string): Promise<void>;
-  /** Signs and reads as this cluster, for what its own program would not do. */
+  /**
+   * Returns the cluster's signing and verification functions, for forging records that its own controller would not
+   * write.
+   */
   signaturesOf(cluster: string): Signatures;
   stop(): void;
 }
 
-/** How the kinds of a federation are written. Each cluster begins with them, so a process plans them once. */
+/**
+ * The cached transactions that install the federation's kinds. Every cluster starts with them, so each test process
+ * computes them once.
+ */
 let kindsWritten: Promise<Transaction[]> | undefined;
 
 async function writeKinds(): Promise<Transaction[]> {
@@ -87,11 +93,11 @@ async function writeKinds(): Promise<Transaction[]> {
     clock,
     reader,
     log: createSimLog(clock),
-    // No cluster has this seed, and so none of these uids.
+    // No cluster uses this seed, so these uids cannot collide with a cluster's own.
     random: createSimRandom(createPrng(4)),
     proposer: {
       async propose(transactions, options) {
-        // Their conditions name revisions of this store.
+        // Drop the conditions, because they refer to revisions of this temporary store.
         written.push(...transactions.map(({ operations }) => ({ conditions: [], operations })));
         return await proposer.propose(transactions, options);
       },
@@ -102,7 +108,7 @@ async function writeKinds(): Promise<Transaction[]> {
   return written;
 }
 
-/** The state of a replica as it is now. */
+/** Returns a frozen view of the replica's current state. */
 function frozen(replica: MemoryReplica): StoreView {
   replica.lag();
   const view = replica.reader.local();
@@ -110,7 +116,10 @@ function frozen(replica: MemoryReplica): StoreView {
   return view;
 }
 
-/** The first name leads the federation. `programs`: what clusters of other releases begin with. */
+/**
+ * Starts one cluster per name; the first leads the federation. `programs` gives the propagation code of clusters that
+ * start on another release.
+ */
 export async function clusters(
   t: ExecutionContext,
   names: string[],
@@ -151,7 +160,7 @@ export async function clusters(
           lastHeardMs: one === name ? 0 : nowMs() - (silentSince.get(one) ?? nowMs()),
           release: '1',
         }));
-    // A cluster that is cut off has the state as it was, and can write nothing.
+    // A disconnected cluster keeps its last view of the shared state and cannot write to it.
     let view = shared.reader.local();
     let isLosing = false;
     let lagging: StoreView | undefined;
@@ -278,12 +287,12 @@ export async function clusters(
     stop: () => stops.forEach((stop) => stop()),
   };
   t.teardown(() => found.stop());
-  // Until the clusters have the kinds of the federation.
+  // Wait until the clusters have installed the federation's kinds.
   await found.pass(3_000);
   return found;
 }
 
-/** Writes the record of an object with the signature of `signer`, whatever it says. */
+/** Writes an object's record signed by `signer`, without checking the record's content. */
 export async function shareSigned(c: Clusters, signer: string, record: StoredRecord): Promise<void> {
   const key = keyOfObject(record.object);
   const signature = await c.signaturesOf(signer).sign(recordStatement(key, record));

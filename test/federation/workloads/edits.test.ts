@@ -1,16 +1,16 @@
-/** Changes of copies that wait for the home of their object. */
+/** Tests of the queue of edits that were made to copies and wait for the object's owner cluster. */
 import test from 'ava';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { withEdit } from '#src/federation/workloads/edit-log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
-test('a number that is changed often is one change', (t) => {
+test('withEdit collapses repeated edits of the same field into one edit', (t) => {
   let edits: object[] = [{ spec: { paused: true } }];
   for (let replicas = 1; replicas <= 100; replicas += 1) edits = withEdit(edits, { spec: { replicas } });
   t.deepEqual(edits, [{ spec: { paused: true } }, { spec: { replicas: 100 } }]);
 });
 
-test('what is dropped changes no outcome', (t) => {
+test('the edits that withEdit keeps give the same result as applying all edits', (t) => {
   const random = createPrng(5);
   const value = (depth: number): unknown => {
     const draw = random.below(depth === 0 ? 2 : 5);

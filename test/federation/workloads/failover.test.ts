@@ -1,4 +1,7 @@
-/** Failover of applications: when an object leaves a cluster where it does not work, and what becomes of the old copy. */
+/**
+ * Tests of application failover: when an object moves out of a cluster where it is unhealthy, and what happens to the
+ * old copy.
+ */
 import test from 'ava';
 import type { ApplicationFailover, Placement } from '#src/federation/placement/policy.ts';
 import { planPlacement } from '#src/federation/workloads/placements.ts';
@@ -36,7 +39,9 @@ const share = (health: ShareRecord['health'], more: Partial<ShareRecord> = {}): 
   ...more,
 });
 
-/** Plans as the leader does, from what the clusters tell after so many seconds. */
+/**
+ * Returns a function that plans the placement as the leader does, given the elapsed seconds and the clusters' reports.
+ */
 function story(
   record: ObjectRecord,
 ): (seconds: number, reported: Record<string, ShareRecord>, now?: ObjectRecord) => string {
@@ -51,7 +56,7 @@ function story(
   };
 }
 
-test('gracefully: the old copy stays until the new one works', (t) => {
+test('graceful failover keeps the old copy until the new copy is healthy, and does not move back', (t) => {
   const at = story(recordWith({ decisionConditions: { tolerationSeconds: 120 } }));
   t.is(at(0, {}), 'a kept');
   const sick = share('Unhealthy');
@@ -67,14 +72,14 @@ test('gracefully: the old copy stays until the new one works', (t) => {
   );
 });
 
-test('gracefully: the grace period ends, too', (t) => {
+test('graceful failover deletes the old copy when the grace period ends, even if the new copy is unhealthy', (t) => {
   const at = story(recordWith({ decisionConditions: { tolerationSeconds: 10 }, gracePeriodSeconds: 30 }));
   at(0, {});
   t.is(at(10, { a: share('Unhealthy') }), 'b kept a');
   t.is(at(41, { a: share('Unhealthy'), b: share('Unhealthy', { unhealthySince: '2026-01-01T00:00:40Z' }) }), 'b kept');
 });
 
-test('directly: nothing begins before the old copy is gone, and its state goes along', (t) => {
+test('failover with purgeMode Directly starts the new copy only after the old one is deleted, and passes on the preserved state', (t) => {
   const rules = [{ aliasLabelName: 'job', jsonPath: '{ .jobs[0].id }' }];
   const record = recordWith({
     decisionConditions: { tolerationSeconds: 10 },
@@ -92,14 +97,14 @@ test('directly: nothing begins before the old copy is gone, and its state goes a
   t.deepEqual([moved?.shares, moved?.preserved], [{ b: { replicas: 2 } }, { job: '7' }]);
 });
 
-test('where no other cluster can have it, it stays', (t) => {
+test('failover leaves an unhealthy object in place when no other cluster can run it', (t) => {
   const record = recordWith({ decisionConditions: { tolerationSeconds: 10 } });
   const input = { record, members: [member('a', { pods: 9 })], reported: new Map([['a', share('Unhealthy')]]) };
   const previous = planPlacement({ ...input, previous: undefined, nowMs: START });
   t.is(planPlacement({ ...input, previous, nowMs: START + 60_000 }), undefined);
 });
 
-test('a Deployment whose Pods do not become ready in one cluster moves to the other', async (t) => {
+test('a Deployment whose Pods do not become ready in one cluster fails over to the other cluster', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;

@@ -1,4 +1,7 @@
-/** A change of a copy takes effect once, wherever a leader dies or a write of the shared state is lost on its way home. */
+/**
+ * Tests that an edit of a copy takes effect exactly once, even if a leader dies or a write to the shared state is lost
+ * before the edit reaches the owner cluster.
+ */
 import test from 'ava';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
@@ -16,13 +19,13 @@ async function change({ run, admin }: Cluster, body: object, options: object = {
   await run(admin.patch(DEPLOYMENTS, 'web', { type: 'strategic', body }, { namespace, ...options }));
 }
 
-/** `replicas image` in each cluster. */
+/** Returns the Deployment's replica count and image in each cluster, as `replicas image`. */
 async function seen(c: Clusters): Promise<string[]> {
   const all = await Promise.all(NAMES.map((name) => c.deployment(name)));
   return all.map(({ spec }) => `${spec?.replicas} ${spec?.template?.spec?.containers[0]?.image}`);
 }
 
-/** The home is `c`, and `web` has two replicas of the image `one` everywhere. */
+/** Creates clusters in which `c` owns the Deployment `web`, which has two replicas of the image `one` everywhere. */
 async function spread(t: Parameters<typeof clusters>[0]): Promise<[Clusters, Cluster, Cluster, Cluster]> {
   const c = await clusters(t, NAMES);
   const [a, b, home] = NAMES.map((name) => c.by[name]!) as [Cluster, Cluster, Cluster];
@@ -36,7 +39,7 @@ for (const [what, there, back] of [
   ['a number', scale(1), scale(2)],
   ['an item of a list', image('two'), image('one')],
 ] as const) {
-  test(`${what} that is changed back after the home has taken the first change, and before it has said so`, async (t) => {
+  test(`${what} that is reverted after the owner cluster applied the edit, but before it acknowledged it, stays reverted`, async (t) => {
     const [c, a, b, home] = await spread(t);
     home.loseWrites(true);
     await change(a, there);
@@ -51,7 +54,7 @@ for (const [what, there, back] of [
   });
 }
 
-test('a change at home is not undone by a change of a copy that the home had taken before', async (t) => {
+test('an edit in the owner cluster is not overwritten by an earlier edit of a copy that was already applied', async (t) => {
   const [c, a, , home] = await spread(t);
   home.loseWrites(true);
   await change(a, scale(1));
@@ -64,7 +67,7 @@ test('a change at home is not undone by a change of a copy that the home had tak
   t.deepEqual(await seen(c), ['3 one', '3 one', '3 one']);
 });
 
-test('a cluster that has not heard of the last change does not take its own for one that changes nothing', async (t) => {
+test('a lagging cluster does not drop its own edit as a no-op when it has missed the latest change', async (t) => {
   const [c, , b, home] = await spread(t);
   b.lag(true);
   await change(home, scale(3));
@@ -76,7 +79,7 @@ test('a cluster that has not heard of the last change does not take its own for 
   t.deepEqual(await seen(c), ['2 one', '2 one', '2 one']);
 });
 
-test('what a leader left in a copy when it died between two writes is not spread as a change', async (t) => {
+test('a field left in a copy by a leader that died between two writes is not propagated as an edit', async (t) => {
   const [c, , b] = await spread(t);
   b.stop();
   await change(b, { metadata: { labels: { removed: 'at-home' } } }, { fieldManager: FEDERATION_MANAGER });
@@ -85,7 +88,7 @@ test('what a leader left in a copy when it died between two writes is not spread
   for (const name of NAMES) t.is((await c.deployment(name)).metadata.labels?.['removed'], undefined, name);
 });
 
-test('a change that the home refuses does not take the changes of others with it', async (t) => {
+test("when the owner cluster rejects one cluster's edit, it still applies the edits of other clusters", async (t) => {
   const [c, a, b, home] = await spread(t);
   home.cut(true);
   await change(a, scale(3));
@@ -98,7 +101,7 @@ test('a change that the home refuses does not take the changes of others with it
   t.notRegex(JSON.stringify((await c.deployment('c')).spec), /privileged/);
 });
 
-test('the removal of the last item of a list leaves an item that was added at home meanwhile', async (t) => {
+test('removing the last list item in a copy keeps an item that the owner cluster added concurrently', async (t) => {
   const [c, a, , home] = await spread(t);
   const env = (item: object): object => ({
     spec: { template: { spec: { containers: [{ name: 'c', env: [item] }] } } },

@@ -1,4 +1,7 @@
-/** Placements over time, from seeds: clusters are lost and found, objects are scaled, and replicas follow slowly. */
+/**
+ * Seeded tests of placement over time: clusters become unreachable and recover, objects are scaled, and replicas start
+ * slowly.
+ */
 import test from 'ava';
 import type { Member } from '#src/federation/placement/member.ts';
 import { UNREACHABLE } from '#src/federation/placement/taints.ts';
@@ -11,7 +14,7 @@ import { member } from '../placement/members.ts';
 const NAMES = ['a', 'b', 'c', 'd'];
 const STEPS = 400;
 const SEEDS = 40;
-/** More than it takes for all replicas to follow. */
+/** More steps than all replicas need to reach their placement. */
 const SETTLED_STEPS = 60;
 
 const deployment = (replicas: number): ObjectRecord => ({
@@ -48,7 +51,10 @@ class World {
     );
   }
 
-  /** Those that are heard tell how many replicas answer; one replica comes at a time, and surplus ones go at once. */
+  /**
+   * Advances one step. Reachable clusters report their available replicas; replicas start one at a time, and surplus
+   * replicas stop at once.
+   */
   step(nowMs: number): void {
     const reported = NAMES.filter((name) => !this.lost.has(name)).map((name): [string, ShareRecord] => [
       name,
@@ -69,7 +75,7 @@ class World {
   }
 }
 
-test('after each heal exactly the wanted number runs, and a move never takes a replica too early', (t) => {
+test('with random cluster outages, a move never stops a replica early, and the desired count runs after each recovery', (t) => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = createPrng(seed);
     const world = new World();
@@ -90,7 +96,7 @@ test('after each heal exactly the wanted number runs, and a move never takes a r
   }
 });
 
-test('replicas that people have added where they are answer there until others do elsewhere', (t) => {
+test('replicas that a user added in one cluster keep running there until their replacements are available elsewhere', (t) => {
   const plan = (previous: PlacementRecord | undefined, available: Record<string, number>): PlacementRecord => {
     const reported = Object.entries(available).map(([name, count]): [string, ShareRecord] => [
       name,
@@ -110,7 +116,7 @@ test('replicas that people have added where they are answer there until others d
   t.deepEqual(plan(moving, { a: 2, b: 5 }).shares, { a: { replicas: 2 }, b: { replicas: 4 } });
 });
 
-test('a cluster keeps more than its share only while replicas are not placed yet, whatever the generations say', (t) => {
+test("keptReplicas exceeds a cluster's share only while some replicas are not placed yet, regardless of generations", (t) => {
   const placement = { generation: 5, shares: { a: { replicas: 2 }, b: { replicas: 2 } }, reason: 'Success' } as const;
   t.is(keptReplicas({ ...deployment(4), generation: 6 }, placement, 'a', 3), 2);
   t.is(keptReplicas({ ...deployment(5), generation: 6 }, placement, 'a', 4), 3);

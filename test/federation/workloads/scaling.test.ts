@@ -1,16 +1,16 @@
-/** What people add to a workload runs on while its placement follows. */
+/** Tests that replicas added by scaling a workload keep running while its placement is updated. */
 import test from 'ava';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE } from './clusters.ts';
 
 const STEP_MS = 250;
 const STEPS = 24;
-/** So long the first cluster, which decides about placements, is cut off. */
+/** The number of steps for which the first cluster, which decides placements, is disconnected. */
 const UNPLACED_STEPS = 8;
 
 interface Scaled {
   home: string;
-  /** Where it is scaled. */
+  /** The cluster in which the workload is scaled. */
   at: string;
   clusterNames: string[];
 }
@@ -23,7 +23,7 @@ const CASES: Scaled[] = [
 ];
 
 for (const { home, at, clusterNames } of CASES) {
-  test(`replicas that are added in ${at} to a workload of ${home}, which runs in ${clusterNames.join(', ')}, stay`, async (t) => {
+  test(`replicas added in cluster ${at} keep running when the workload is owned by ${home} and runs in ${clusterNames.join(', ')}`, async (t) => {
     const c = await clusters(t, ['a', 'b', 'c']);
     await createPolicy(c.by[home]!, {
       clusterAffinity: { clusterNames },

@@ -1,4 +1,4 @@
-/** Secrets of several clusters: those that run one can use it, and no other can read it. */
+/** Tests of propagated Secrets: the clusters that run a Secret can decrypt it, and no other cluster can. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
@@ -26,7 +26,7 @@ const resourceSelectors = [{ apiVersion: 'v1', kind: 'Secret', name: 'login' }];
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 const only = (...clusterNames: string[]): object => ({ clusterAffinity: { clusterNames } });
 
-/** Undefined: the cluster has no such Secret. */
+/** Returns the password in the cluster's Secret, or undefined if the cluster has no such Secret. */
 async function passwordIn({ run, admin }: Cluster): Promise<string | undefined> {
   const { items } = await run(admin.list<KubeObject & { data: { password: string } }>(SECRETS, { namespace }));
   return items[0] && Buffer.from(items[0].data.password, 'base64').toString();
@@ -47,7 +47,10 @@ async function place({ run, admin }: Cluster, placement: object): Promise<void> 
   await run(admin.patch(POLICIES, 's', { type: 'merge', body: { spec: { placement } } }, { namespace }));
 }
 
-/** Whether a cluster gets at the content with its key, all that the record has, and all that the others answer. */
+/**
+ * Returns whether a cluster can decrypt the Secret using its own key, the shared record and every response it can get
+ * from the other clusters.
+ */
 async function canRead(c: Clusters, name: string, stored = storedRecord(c, LOGIN)): Promise<boolean> {
   const prng = createPrng(1);
   const ports = { crypto: createSimCrypto({ clock: { wallMs: () => 0 }, prng }), random: createSimRandom(prng) };
@@ -71,7 +74,7 @@ async function canRead(c: Clusters, name: string, stored = storedRecord(c, LOGIN
   });
 }
 
-test('a site that the policy does not name cannot read a Secret, also when it leads', async (t) => {
+test('a cluster that the policy does not name cannot decrypt a Secret, even when it leads the federation', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -108,7 +111,7 @@ test('a site that the policy does not name cannot read a Secret, also when it le
   t.false(await canRead(c, 'a', real), 'it calls the Secret its own');
 });
 
-test('a site cannot try out the content of a Secret by asking its home to confirm it', async (t) => {
+test("an unauthorized cluster cannot test guesses of a Secret's content through the owner cluster's confirm endpoint", async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   await createLogin(c.by['b']!, only('c'));
   await c.pass(3_000);
@@ -119,7 +122,7 @@ test('a site cannot try out the content of a Secret by asking its home to confir
   t.like(await c.by['a']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: false });
 });
 
-test('a site that could run a Secret cannot read it until it does, and gets it while the home is lost', async (t) => {
+test('a fallback cluster cannot decrypt a Secret until it is placed there, and then gets it even if the owner cluster is down', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -143,13 +146,13 @@ test('a site that could run a Secret cannot read it until it does, and gets it w
   t.is(await passwordIn(b), 'second-password');
 });
 
-test('a site that the policy has left, or that was removed, cannot read what a Secret has since', async (t) => {
+test('a cluster dropped from the policy or from the federation cannot decrypt later versions of a Secret', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c', 'd']);
   const a = c.by['a']!;
   await createLogin(a, only('b', 'c', 'd'));
   await c.pass(3_000);
   t.deepEqual([await canRead(c, 'c'), await canRead(c, 'd')], [true, true]);
-  // It keeps its copy, and goes on to report it.
+  // Stop cluster `c`, so that it keeps its copy and its report of the copy remains.
   c.by['c']!.stop();
   await place(a, only('b', 'd'));
   c.remove('d');
@@ -163,7 +166,7 @@ test('a site that the policy has left, or that was removed, cannot read what a S
   t.deepEqual([await passwordIn(a), await passwordIn(c.by['c']!)], ['second-password', undefined]);
 });
 
-test('a site that joins under the name of another cannot read its Secrets until the home accepts it', async (t) => {
+test("a cluster that joins under a removed cluster's name cannot decrypt its Secrets until the owner cluster accepts it", async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
   const third = c.by['c']!;
@@ -183,10 +186,10 @@ test('a site that joins under the name of another cannot read its Secrets until 
   t.is(await passwordIn(third), 'first-password');
 });
 
-test('a site cannot have Secrets shared in clear, and damage to one holds up nothing', async (t) => {
+test('a cluster cannot force Secrets to be shared unencrypted, and a corrupted Secret record does not block delivery', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
-  // As a member that cannot decrypt.
+  // Make cluster `a` claim to be a member that cannot decrypt Secrets.
   c.by['a']!.stop();
   c.share('openers/a', { version: 0 });
   await createLogin(b, only('c'));

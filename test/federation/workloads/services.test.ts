@@ -1,4 +1,4 @@
-/** A Service that one cluster exports is there in the others, and leads to near endpoints first. */
+/** Tests that a Service exported by one cluster is imported in the others, and that nearby endpoints are preferred. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -16,7 +16,7 @@ async function exportWeb({ run, admin }: Cluster): Promise<void> {
   await run(admin.create(EXPORTS, { metadata: { name: 'web', namespace } }));
 }
 
-test('an exported Service is imported everywhere, and goes with its last export', async (t) => {
+test('an exported Service is imported in every cluster, and the import is deleted with the last export', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -54,7 +54,7 @@ test('an exported Service is imported everywhere, and goes with its last export'
 const namesIn = async ({ run, admin }: Cluster): Promise<unknown[]> =>
   (await run(admin.list(SERVICES, { namespace }))).items.map(({ metadata }) => metadata?.name);
 
-test('imports outlive a deletion by hand, and end when their cluster is removed, also under a new leader', async (t) => {
+test('a manually deleted import is recreated, and imports are deleted when the exporting cluster is removed, even under a new leader', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -73,7 +73,7 @@ test('imports outlive a deletion by hand, and end when their cluster is removed,
   t.is(a.tables.at(-1), undefined, 'no relay is needed');
 });
 
-test("somebody's own Service stays, and keeps back no other import", async (t) => {
+test("a user's Service with the name of an import is left unchanged and does not block other imports", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -90,7 +90,7 @@ test("somebody's own Service stays, and keeps back no other import", async (t) =
   t.is(spec?.ports?.[0]?.port, 1);
 });
 
-test('a headless Service gives the endpoints of all clusters, and each of them has an address here', async (t) => {
+test('an imported headless Service lists the endpoints of all clusters, each with a locally reachable address', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -135,7 +135,7 @@ test('a headless Service gives the endpoints of all clusters, and each of them h
   t.deepEqual(new Set(await namesIn(b)), new Set(['db', 'db-clusterset']));
 });
 
-test('each port has an outlet of its own, also when many are exported at once', async (t) => {
+test('each imported Service port gets its own relay outlet, even when many Services are exported at once', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -157,7 +157,7 @@ test('each port has an outlet of its own, also when many are exported at once', 
     (b.tables.at(-1)?.outlets ?? []).map(({ port, service, servicePort }) => `${port} ${service} ${servicePort}`);
   const before = outletsNow();
   t.is(new Set(before.map((one) => one.split(' ')[0])).size, 2 * names.length);
-  // Two Services with the same outlet, as an earlier release could make them.
+  // Give two ports the same outlet, as an earlier release could.
   const annotations = { 'kontiki/outlets': JSON.stringify({ 'TCP/80': 21_000, 'UDP/53': 21_000 }) };
   await b.run(
     b.admin.patch(SERVICES, 'two-clusterset', { type: 'merge', body: { metadata: { annotations } } }, { namespace }),
@@ -167,7 +167,7 @@ test('each port has an outlet of its own, also when many are exported at once', 
   t.is(new Set(outletsNow().map((one) => one.split(' ')[0])).size, 2 * names.length);
 });
 
-test('a UDP port leads through the relays, too', async (t) => {
+test('an exported UDP port is routed through the relays like a TCP port', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -194,7 +194,7 @@ test('a UDP port leads through the relays, too', async (t) => {
   t.like(a.tables.at(-1)?.exported['default/web'], { ports: [53], udpPorts: [53] });
 });
 
-test('a namespace of two owners finds no Services of the other one, and that of one owner does', async (t) => {
+test('a Service is imported into a propagated namespace, but not into an unrelated namespace of the same name', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -202,7 +202,7 @@ test('a namespace of two owners finds no Services of the other one, and that of 
   const shop = 'shop';
   const ports = { spec: { ports: [{ port: 80 }] } };
   for (const { run, admin } of [a, third]) await run(admin.create(NAMESPACES, { metadata: { name: shop } }));
-  // What is written in a begins the namespace in b.
+  // An object propagated from `a` creates the namespace in `b`.
   const policies = { group: 'policy.karmada.io', version: 'v1alpha1', resource: 'propagationpolicies' };
   const placement = { clusterAffinity: { clusterNames: ['a', 'b'] } };
   const policy = {

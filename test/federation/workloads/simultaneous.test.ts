@@ -1,4 +1,7 @@
-/** Changes of one object in several clusters at the same moment, or while a cluster is cut off: each of them counts. */
+/**
+ * Tests that every edit of an object takes effect when several clusters edit it concurrently or while one is
+ * disconnected.
+ */
 import test from 'ava';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
 import { CHANGES_ANNOTATION } from '#src/api/well-known.ts';
@@ -15,7 +18,7 @@ async function change({ run, admin }: Cluster, container: object, spec: object =
   );
 }
 
-test('changes in three clusters at once are all in force', async (t) => {
+test('concurrent edits of a Deployment in three clusters all take effect', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -44,7 +47,7 @@ test('changes in three clusters at once are all in force', async (t) => {
   }
 });
 
-test('what was changed while a cluster was cut off joins what the others have changed', async (t) => {
+test("an edit made in a disconnected cluster is merged with the other clusters' edits when it reconnects", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -63,13 +66,13 @@ test('what was changed while a cluster was cut off joins what the others have ch
     const container = (await c.deployment(name)).spec?.template?.spec?.containers[0];
     t.like(container, { image: 'two', env: [{ name: 'X', value: '1' }], workingDir: '/tmp' }, name);
   }
-  // The home has the last word from now on.
+  // Later edits in the owner cluster override the merged edit.
   await change(a, { image: 'three' });
   await c.pass(5_000);
   t.is((await c.deployment('b')).spec?.template?.spec?.containers[0]?.image, 'three');
 });
 
-test('a copy that is to go tells first what was changed in it', async (t) => {
+test('a cluster sends its pending edits to the owner cluster before its copy is deleted', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -88,7 +91,7 @@ test('a copy that is to go tells first what was changed in it', async (t) => {
   await t.throwsAsync(c.deployment('b'), { message: /not found/ });
 });
 
-test('a copy can be scaled to the number that it has anyway', async (t) => {
+test('scaling a copy to its current local replica count sets the total replica count across all clusters', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;

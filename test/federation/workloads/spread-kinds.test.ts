@@ -1,4 +1,7 @@
-/** What kinds with a life of their own do in several clusters: Jobs that end, autoscalers, and Pods that cannot start. */
+/**
+ * Tests of kinds with their own lifecycle in several clusters: Jobs that finish, autoscalers, and Pods that cannot
+ * start.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { AUTOSCALERS, PODS } from '#src/api/resources.ts';
@@ -12,7 +15,7 @@ const EVENTS = { group: '', version: 'v1', resource: 'events' };
 const create = async ({ run, admin }: Cluster, resource: typeof JOBS, object: object): Promise<unknown> =>
   await run(admin.create(resource, object as KubeObject));
 
-test('a Job without a part at home is removed when its time is over', async (t) => {
+test('a Job that runs only outside its owner cluster is deleted everywhere when its TTL expires', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -35,7 +38,7 @@ test('a Job without a part at home is removed when its time is over', async (t) 
   t.deepEqual([await jobs(a), await jobs(b)], [0, 0]);
 });
 
-test('what goes wrong with the Pods of a copy is an Event of the object at home', async (t) => {
+test("a failure of a copy's Pod is reported as an Event on the Deployment in the owner cluster", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -58,7 +61,7 @@ test('what goes wrong with the Pods of a copy is an Event of the object at home'
   });
 });
 
-test('autoscalers in all clusters leave the number of replicas to the one at home', async (t) => {
+test('of the propagated HorizontalPodAutoscalers, only the one in the owner cluster changes the replica count', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const halves = { replicaScheduling: { replicaSchedulingType: 'Divided', replicaDivisionPreference: 'Weighted' } };

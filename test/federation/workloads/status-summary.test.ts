@@ -1,10 +1,10 @@
-/** What travels along with an object, and how the status of its copies is summed up. */
+/** Tests of which dependencies are propagated with an object, and of how the statuses of its copies are aggregated. */
 import test from 'ava';
 import { dependenciesOf } from '#src/federation/placement/dependencies.ts';
 import { healthOf } from '#src/federation/placement/health.ts';
 import { summedStatus } from '#src/federation/workloads/status-summary.ts';
 
-test('what a Pod names travels along', (t) => {
+test('the objects that a Pod template or an Ingress refers to are listed as dependencies to propagate', (t) => {
   const spec = {
     serviceAccountName: 'runner',
     imagePullSecrets: [{ name: 'pull' }],
@@ -33,7 +33,7 @@ test('what a Pod names travels along', (t) => {
 
 const copy = (cluster: string, status: Record<string, unknown>, isObserved = true) => ({ cluster, status, isObserved });
 
-test('the replicas of a Deployment are those of all clusters', (t) => {
+test("summedStatus adds up a Deployment's replica counts over all clusters", (t) => {
   const copies = [
     copy('a', { replicas: 2, readyReplicas: 1, unavailableReplicas: 1 }),
     copy('b', { replicas: 3, readyReplicas: 3 }),
@@ -44,7 +44,7 @@ test('the replicas of a Deployment are those of all clusters', (t) => {
   t.is(summedStatus('ConfigMap', copies, 4), undefined);
 });
 
-test('a Job is complete when all its parts are, and failed when one is', (t) => {
+test('a propagated Job is Complete when all its copies are complete, and Failed when one has failed', (t) => {
   const part = (type: string, end?: string) => ({
     succeeded: 1,
     startTime: '2026-01-01T00:00:00Z',
@@ -61,7 +61,7 @@ test('a Job is complete when all its parts are, and failed when one is', (t) => 
   t.deepEqual(types(part('Complete', '2026-01-01T00:01:00Z'), part('Failed')), ['Failed']);
 });
 
-test('a workload is healthy when its newest form is rolled out', (t) => {
+test('healthOf reports a Deployment as Healthy only when its latest generation is rolled out', (t) => {
   const status = { observedGeneration: 2, updatedReplicas: 2, availableReplicas: 2 };
   const deployment = { kind: 'Deployment', metadata: { generation: 2 }, spec: { replicas: 2 }, status };
   t.is(healthOf(deployment), 'Healthy');

@@ -1,4 +1,7 @@
-/** A federation with clusters of the release that signs nothing. The fixture has what that release stored for `web` and its Secret in `b`. */
+/**
+ * Tests of a federation that includes clusters of the earlier release, which signs no records. The fixture holds what
+ * that release stored for `web` and its Secret in cluster `b`.
+ */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
@@ -18,7 +21,7 @@ const { records, keys } = JSON.parse(
 ) as { records: Record<string, StoredRecord>; keys: { keys: Record<string, string> } };
 const PASSWORD = { data: { password: btoa('first-password') } };
 
-/** Answers as that release does, and leaves the writing to the test. */
+/** Stands in for the earlier release: it responds to requests as that release does, and the test writes its records. */
 const earlier: typeof propagateWorkloads = () => (federation) => {
   federation.onAsk(CONFIRM_PATH, async () => await Promise.resolve({ isMine: false }));
   federation.onAsk(
@@ -30,7 +33,7 @@ const earlier: typeof propagateWorkloads = () => (federation) => {
 
 const loginOf = ({ run, admin }: Cluster): Promise<KubeObject> => run(admin.get(SECRETS, 'login', { namespace }));
 
-test('what a cluster of the earlier release spreads runs in the others, also when it is lost', async (t) => {
+test('objects propagated by a cluster of the earlier release run in the other clusters, even when it is unreachable', async (t) => {
   const c = await clusters(t, ['a', 'b'], { b: earlier });
   const a = c.by['a']!;
   for (const key of [WEB, LOGIN]) c.share(`objects/${key}`, records[key]!);
@@ -43,7 +46,7 @@ test('what a cluster of the earlier release spreads runs in the others, also whe
   t.is((await c.deployment('a')).spec?.replicas, 1);
 });
 
-test('an upgraded home signs what it had spread, also where the policy is gone, and takes new keys', async (t) => {
+test('an upgraded owner cluster signs its propagated objects, even those without a policy, and rotates its keys', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c'], { b: earlier });
   const b = c.by['b']!;
   const stored = { metadata: KEYS_SECRET, type: 'kontiki/federation-keys', stringData: { keys: JSON.stringify(keys) } };
@@ -63,7 +66,7 @@ test('an upgraded home signs what it had spread, also where the policy is gone, 
   t.like(c.record('openers/b'), { version: 2 });
 });
 
-test('a cluster that a node of the earlier release leads again gets its keys, and its changes count', async (t) => {
+test('a cluster that is led by a node of the earlier release again still gets Secret keys, and its edits are applied', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const a = c.by['a']!;
   const b = c.by['b']!;

@@ -1,4 +1,4 @@
-/** New objects that a policy selects: they run nothing until they are placed, and do not wait for ever. */
+/** Tests of new objects that a policy selects: they start no Pods until they are placed, but do not wait forever. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
@@ -8,7 +8,7 @@ import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster } from './cl
 
 const EVENTS = { group: '', version: 'v1', resource: 'events' };
 
-/** How many Pods have ever been created in the cluster. */
+/** Returns a function that counts all Pods created in the cluster from now on, including deleted ones. */
 async function podsEver({ run, admin }: Cluster): Promise<() => Promise<number>> {
   const { metadata } = await run(admin.list(PODS, { namespace: NAMESPACE }));
   const resourceVersion = (metadata as { resourceVersion?: string }).resourceVersion ?? '';
@@ -27,7 +27,7 @@ async function podsEver({ run, admin }: Cluster): Promise<() => Promise<number>>
   };
 }
 
-test('a new object never runs at home when it is placed elsewhere', async (t) => {
+test('a new Deployment that is placed in another cluster never starts Pods in its owner cluster', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const ever = await podsEver(a);
@@ -42,7 +42,7 @@ test('a new object never runs at home when it is placed elsewhere', async (t) =>
   t.is(home.status?.readyReplicas, 2);
 });
 
-test('kubectl replace does not bring the replicas of all clusters home', async (t) => {
+test('kubectl replace of a Deployment placed in another cluster starts no Pods in its owner cluster', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   await createPolicy(a, { clusterAffinity: { clusterNames: ['b'] } });
@@ -57,7 +57,7 @@ test('kubectl replace does not bring the replicas of all clusters home', async (
   t.is(await ever(), 0);
 });
 
-test('without a majority it begins at home after a while, where its policy allows that', async (t) => {
+test('without a federation majority, a new workload starts in its owner cluster after a timeout if its policy allows that cluster', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const b = c.by['b']!;
   await createPolicy(b, { clusterAffinity: { clusterNames: ['a'] } });
@@ -87,7 +87,7 @@ test('without a majority it begins at home after a while, where its policy allow
   t.is((await c.pods())['a'], 3, 'two of the Deployment, and the Job of all clusters');
 });
 
-test('what runs at home already stays until the other cluster answers', async (t) => {
+test("Pods that already run in the owner cluster keep running until the new cluster's Pods are ready", async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -107,7 +107,7 @@ test('what runs at home already stays until the other cluster answers', async (t
   t.deepEqual(await c.pods(), { a: 0, b: 2 });
 });
 
-test('an object waits for the overrides that its policy names', async (t) => {
+test('an object is not propagated until the dependentOverrides of its policy exist', async (t) => {
   const c = await clusters(t, ['a']);
   const a = c.by['a']!;
   await createPolicy(a, {}, { dependentOverrides: ['tags'] });
@@ -129,7 +129,7 @@ test('an object waits for the overrides that its policy names', async (t) => {
   );
 });
 
-test('while a policy suspends an object, nothing begins or changes in any cluster, its home included', async (t) => {
+test('while a policy suspends dispatching, its object is neither started nor updated in any cluster, including the owner cluster', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   await createPolicy(a, {}, { suspension: { dispatching: true } });
@@ -169,7 +169,7 @@ test('while a policy suspends an object, nothing begins or changes in any cluste
   t.deepEqual(await images(), { a: ['two', 'two', 'two'], b: ['two', 'two', 'two'] });
 });
 
-test('a policy selects what is in its own namespace, and says so when it names another one', async (t) => {
+test('a PropagationPolicy whose resource selector names another namespace is rejected', async (t) => {
   const { run, admin } = (await clusters(t, ['a'])).by['a']!;
   const policies = { group: 'policy.karmada.io', version: 'v1alpha1', resource: 'propagationpolicies' };
   const policy = (namespace: string): KubeObject => {

@@ -1,4 +1,7 @@
-/** Workloads over clusters: from a policy and a Deployment in one cluster to Pods in all, and back to one status. */
+/**
+ * End-to-end tests of propagated workloads: a policy and a Deployment in one cluster lead to Pods in all clusters and
+ * to one aggregated status.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, DEPLOYMENTS } from '#src/api/resources.ts';
@@ -16,7 +19,7 @@ const DIVIDED = {
 const merge = (body: object) => ({ type: 'merge', body }) as const;
 const sum = (pods: Record<string, number>): number => Object.values(pods).reduce((all, one) => all + one, 0);
 
-test('a divided Deployment: spread, changed, a cluster lost and found again, deleted', async (t) => {
+test('a divided Deployment keeps its Pods spread through scaling and the loss and return of a cluster, and is deleted everywhere', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
   const { items } = await b.run(b.admin.list(CLUSTERS));
@@ -43,7 +46,7 @@ test('a divided Deployment: spread, changed, a cluster lost and found again, del
   await c.pass(10_000);
   t.deepEqual(await c.pods(), { a: 3, b: 3, c: 3 });
 
-  // Whatever is written in any of the clusters is meant for all of them.
+  // An edit in any cluster applies to all clusters.
   const a = c.by['a']!;
   const image = { spec: { replicas: 12, template: { spec: { containers: [{ name: 'c', image: 'two' }] } } } };
   await a.run(a.admin.patch(DEPLOYMENTS, 'web', { type: 'strategic', body: image }, { namespace }));
@@ -56,7 +59,7 @@ test('a divided Deployment: spread, changed, a cluster lost and found again, del
   await c.pass(10_000);
   t.deepEqual(await c.pods(), { a: 3, b: 3, c: 3 });
 
-  // A cluster that is cut off keeps what it has; the others make up for it.
+  // A disconnected cluster keeps its Pods, and the other clusters start replacements.
   c.by['c']!.cut(true);
   await c.pass(GRACE_MS - 5_000);
   t.deepEqual(await c.pods(), { a: 3, b: 3, c: 3 });
@@ -78,7 +81,7 @@ test('a divided Deployment: spread, changed, a cluster lost and found again, del
   t.deepEqual(await c.pods(), { a: 0, b: 0, c: 0 });
 });
 
-test('each cluster has the form that overrides give it, with all that it needs', async (t) => {
+test('a cluster gets a Deployment with its overrides applied and its dependencies, without overwriting existing objects', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   const b = c.by['b']!;
@@ -92,7 +95,7 @@ test('each cluster has the form that overrides give it, with all that it needs',
   await a.run(
     a.admin.create(CONFIG_MAPS, { metadata: { name: 'settings', namespace }, data: { x: '1' } } as KubeObject),
   );
-  // Somebody else's object of this name stays as it is.
+  // An existing object of the same name that belongs to another user must remain unchanged.
   await b.run(
     b.admin.create(CONFIG_MAPS, { metadata: { name: 'taken', namespace }, data: { mine: 'yes' } } as KubeObject),
   );
