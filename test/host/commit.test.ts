@@ -1,4 +1,7 @@
-/** Which commit a program calls itself after: in a checkout, a worktree, an archive, and where nothing tells. */
+/**
+ * Tests of which commit the program reports in its version: in a checkout, a worktree, an archive, and a copy without
+ * commit information.
+ */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,11 +11,11 @@ import { commitOf } from '#src/host/commit.ts';
 import { VERSION, versionInfo, versionOf } from '#src/node/version.ts';
 
 const COMMIT = 'abc1234def'.repeat(4);
-/** semver.org, as its authors give it for programs; clients such as Helm refuse what it does not take. */
+/** The regular expression from semver.org. Clients such as Helm reject a version that does not match it. */
 const SEMVER =
   /^(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)(?:-((?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*)(?:\.(?:0|[1-9]\d*|\d*[a-zA-Z-][0-9a-zA-Z-]*))*))?(?:\+([0-9a-zA-Z-]+(?:\.[0-9a-zA-Z-]+)*))?$/;
 
-test('the version names release and commit, and that of Kubernetes stays one that clients can read', (t) => {
+test('the version contains the release and the commit, and the Kubernetes gitVersion remains valid semver', (t) => {
   t.is((JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }).version, VERSION);
   t.is(versionOf(COMMIT), `${VERSION}+abc1234`);
   t.is(versionOf(), VERSION);
@@ -22,7 +25,7 @@ test('the version names release and commit, and that of Kubernetes stays one tha
   for (const text of [gitVersion.slice(1), versionInfo().gitVersion.slice(1), versionOf(COMMIT)]) t.regex(text, SEMVER);
 });
 
-test('a checkout, a worktree of it, and an archive tell their commit; a bare copy tells none', (t) => {
+test('commitOf finds the commit of a checkout, a worktree and an archive, and none for a plain copy', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kontiki-commit-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const main = join(folder, 'main');

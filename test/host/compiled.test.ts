@@ -10,7 +10,7 @@ interface Greeter {
 }
 const SCRIPT = `(function (exports, require) { exports.greet = (name) => require('node:path').posix.join('hello', name); })`;
 
-test('a program runs from the code that an earlier run kept, and from its text when that is damaged', async (t) => {
+test('runCompiled uses the V8 code cache of an earlier run, and falls back to the source when the cache is damaged', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-compiled-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'greeter.cjs');
@@ -33,7 +33,7 @@ test('a program runs from the code that an earlier run kept, and from its text w
   };
   t.true(await isTaken());
 
-  // What a release brings with it serves the first start, and does not keep a node from saving more.
+  // A code cache shipped with the release serves the first start, and does not stop the node from saving its own cache.
   const brought = join(folder, 'brought.cjs');
   writeFileSync(brought, SCRIPT);
   writeFileSync(broughtCode(brought), code);
@@ -44,7 +44,7 @@ test('a program runs from the code that an earlier run kept, and from its text w
   t.is(saved.length, 1);
   t.not(saved[0], broughtCode(brought));
 
-  // V8 would take the second, and end the process.
+  // V8 would accept the second buffer and then crash the process.
   for (const damaged of [Buffer.from('no code'), Buffer.from(code).fill(0, code.length >> 1)]) {
     writeFileSync(join(folder, name), damaged);
     t.false(await isTaken());

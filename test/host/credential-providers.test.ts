@@ -1,11 +1,11 @@
-/** Programs that give logins for registries: asked as Kubernetes' kubelet asks them. */
+/** Tests of registry credential provider plugins, which are called the way Kubernetes' kubelet calls them. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { createCredentialProviders, durationMs } from '#src/host/credential-providers.ts';
 
-test('the program of the registry is asked once while its answer lasts, and others are not', async (t) => {
+test('only the credential provider that matches the image is called, and its response is cached until it expires', async (t) => {
   const data = mkdtempSync(join(tmpdir(), 'kt-logins-'));
   t.teardown(() => rmSync(data, { recursive: true }));
   const logins = createCredentialProviders(data);
@@ -42,7 +42,7 @@ test('the program of the registry is asked once while its answer lasts, and othe
   t.deepEqual(await logins('nginx'), []);
 });
 
-test('a program that wants a token answers for one ServiceAccount, and is not asked for others', async (t) => {
+test('a credential provider with tokenAttributes is called per ServiceAccount, and not without the account or its annotation', async (t) => {
   const data = mkdtempSync(join(tmpdir(), 'kt-logins-'));
   t.teardown(() => rmSync(data, { recursive: true }));
   mkdirSync(join(data, 'credential-providers'));
@@ -92,7 +92,7 @@ test('a program that wants a token answers for one ServiceAccount, and is not as
   );
 });
 
-test('durations as Go writes them', (t) => {
+test('durationMs parses Go duration strings', (t) => {
   t.is(durationMs('1h30m0s'), 5_400_000);
   t.is(durationMs('250ms'), 250);
   t.is(durationMs('0s'), 0);

@@ -1,4 +1,4 @@
-/** Rules and faults of an experiment reach the nodes that it started, and no others. */
+/** Tests that an experiment's rules and faults apply only to the nodes that the experiment started. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,7 +8,7 @@ import { stopExperiment } from '#src/cli/lab/local-cluster.ts';
 import { restartIn } from '#src/cli/lab/restarts.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 
-test('an inherited environment makes no node one of an experiment', async (t) => {
+test('an inherited experiment variable does not enrol a node that this experiment did not start', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => {
     delete process.env[EXPERIMENT];
@@ -27,7 +27,7 @@ test('an inherited environment makes no node one of an experiment', async (t) =>
   t.deepEqual((await experimentFor(data, log))?.options, { replica: { electionMs: 100 }, rules: undefined });
 });
 
-test('while an experiment is being ended none of its nodes starts any more, and nothing is left of it', async (t) => {
+test('stopExperiment removes the owner file first, so that no node starts any more, and then the whole directory', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
   writeFileSync(join(root, OWNER), 'made by kontiki lab\n{}\n');
@@ -39,7 +39,7 @@ test('while an experiment is being ended none of its nodes starts any more, and 
   t.false(existsSync(root));
 });
 
-test('an experiment ends after a restart that has begun, and none begins behind its end', async (t) => {
+test('stopping an experiment waits for a node restart in progress, and no restart begins afterwards', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
   writeFileSync(join(root, OWNER), 'made by kontiki lab\n{}\n');

@@ -1,4 +1,4 @@
-/** git itself judges that no key would be committed. */
+/** These tests use git itself to verify that no key file would be committed. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync, existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +21,7 @@ function folder(t: ExecutionContext): string {
   return made;
 }
 
-withGit('a data directory ignores itself, also in a repository that is made later', async (t) => {
+withGit('git ignores the data directory, even in a repository that is initialized later', async (t) => {
   const project = folder(t);
   await makeClusterDirectory(join(project, '.kontiki'));
   await writeOutput(join(project, '.kontiki/kubeconfig'), 'key', { isSecret: true });
@@ -34,33 +34,39 @@ withGit('a data directory ignores itself, also in a repository that is made late
   );
 });
 
-withGit("the user's own .gitignore stays", async (t) => {
+withGit('makeClusterDirectory keeps a .gitignore that the user wrote', async (t) => {
   const data = folder(t);
   writeFileSync(join(data, '.gitignore'), 'mine\n');
   await makeClusterDirectory(data);
   t.is(readFileSync(join(data, '.gitignore'), 'utf8'), 'mine\n');
 });
 
-withGit('a key file is excluded once, whatever its name, and no other file is', async (t) => {
-  const project = folder(t);
-  git(project, 'init', '-q');
-  mkdirSync(join(project, 'ops'));
-  for (const name of ['cluster.key', 'cluster.key', 'ops/a [1] *.key ', '#!\\.key'])
-    await writeOutput(join(project, name), 'key', { isSecret: true });
-  for (const name of ['ops/cluster.key', 'results.json']) await writeOutput(join(project, name), 'no key');
-  t.deepEqual(untracked(project), ['ops/cluster.key', 'results.json']);
-  t.is(readFileSync(join(project, '.git/info/exclude'), 'utf8').split('\n/cluster.key\n').length, 2);
-});
+withGit(
+  "writeOutput adds a key file to git's exclude list once, whatever its name, and excludes no other file",
+  async (t) => {
+    const project = folder(t);
+    git(project, 'init', '-q');
+    mkdirSync(join(project, 'ops'));
+    for (const name of ['cluster.key', 'cluster.key', 'ops/a [1] *.key ', '#!\\.key'])
+      await writeOutput(join(project, name), 'key', { isSecret: true });
+    for (const name of ['ops/cluster.key', 'results.json']) await writeOutput(join(project, name), 'no key');
+    t.deepEqual(untracked(project), ['ops/cluster.key', 'results.json']);
+    t.is(readFileSync(join(project, '.git/info/exclude'), 'utf8').split('\n/cluster.key\n').length, 2);
+  },
+);
 
-withGit('a key is excluded in a linked worktree, and when the shell writes the file', async (t) => {
-  const project = folder(t);
-  const other = join(folder(t), 'other');
-  git(project, 'init', '-q');
-  git(project, 'commit', '-q', '--allow-empty', '-m', 'first');
-  git(project, 'worktree', 'add', '-q', other);
-  await writeOutput(join(other, 'cluster.key'), 'key', { isSecret: true });
-  const module = JSON.stringify(import.meta.resolve('#src/host/git-ignore.ts'));
-  const program = `(await import(${module})).excludeStandardOutput()`;
-  execFileSync('sh', ['-c', '"$0" -e "$1" > jane.kubeconfig', process.execPath, program], { cwd: other });
-  t.deepEqual(untracked(other), process.platform === 'linux' ? [] : ['jane.kubeconfig']);
-});
+withGit(
+  'a key file is excluded from git in a linked worktree, and when it is written by shell redirection',
+  async (t) => {
+    const project = folder(t);
+    const other = join(folder(t), 'other');
+    git(project, 'init', '-q');
+    git(project, 'commit', '-q', '--allow-empty', '-m', 'first');
+    git(project, 'worktree', 'add', '-q', other);
+    await writeOutput(join(other, 'cluster.key'), 'key', { isSecret: true });
+    const module = JSON.stringify(import.meta.resolve('#src/host/git-ignore.ts'));
+    const program = `(await import(${module})).excludeStandardOutput()`;
+    execFileSync('sh', ['-c', '"$0" -e "$1" > jane.kubeconfig', process.execPath, program], { cwd: other });
+    t.deepEqual(untracked(other), process.platform === 'linux' ? [] : ['jane.kubeconfig']);
+  },
+);

@@ -1,4 +1,4 @@
-/** Telemetry within the process of an agent: a mistake in it must not end the agent. */
+/** Tests of telemetry running inside an agent's process: a bug in telemetry must not crash the agent. */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -31,7 +31,7 @@ const started = within.companions.start(
 started.send({ type: 'begin', role: 'agent', nodeName: 'a1', version: 'v1', settings: { maxSizeMb: 16, maxAgeHours: 1 } });
 `;
 
-test('a mistake in telemetry ends telemetry, and one of the agent is the agent’s', async (t) => {
+test('an uncaught exception in in-process telemetry stops only telemetry, while one in the agent is not swallowed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-within-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', SCRIPT, directory]);

@@ -1,11 +1,11 @@
-/** The kubeconfig in a node's directory follows the members; what people changed in it stays. */
+/** Tests that the kubeconfig in a node's directory tracks the cluster's members and preserves the user's edits. */
 import test from 'ava';
 import { parse } from 'yaml';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { contextsIn, serversIn, withCurrent, withNodes } from '#src/host/kubeconfig-file.ts';
 
 const own = '192.0.2.1:6443';
-/** As the first node of a cluster is born with it. */
+/** The kubeconfig that the first node of a cluster starts with. */
 const born = kubeconfigText({
   clusterName: 'kontiki',
   authorityPem: 'CA',
@@ -26,7 +26,7 @@ const contextsOf = (text: string | undefined): string[] => read(text).contexts.m
 const defaultOf = (text: string | undefined): string | undefined =>
   read(text).clusters.find(({ name }) => name === 'kontiki')?.cluster.server;
 
-test('a context for each member; they come, move and go', (t) => {
+test('withNodes keeps one kubeconfig context per member as members are added, change address and are removed', (t) => {
   const three = withNodes(born, { a: own, b: '192.0.2.2:6443', c: '192.0.2.3:6443' }, own);
   t.deepEqual(contextsOf(three), ['kontiki', 'kontiki-a', 'kontiki-b', 'kontiki-c']);
   t.deepEqual(serversIn(three ?? ''), [
@@ -42,7 +42,7 @@ test('a context for each member; they come, move and go', (t) => {
   t.is(defaultOf(two), `https://${moved}`);
 });
 
-test('another context becomes the one that kubectl uses; those of other clusters are none', (t) => {
+test('switching the kubeconfig context changes only current-context, and contexts of other clusters are not listed', (t) => {
   const three = withNodes(born, { a: own, b: '192.0.2.2:6443' }, own) ?? '';
   const prod =
     '- name: prod\n  cluster:\n    server: https://prod:1\n    certificate-authority-data: T1RIRVI=\ncontexts:\n';
@@ -57,14 +57,14 @@ test('another context becomes the one that kubectl uses; those of other clusters
   t.is(contextsIn(other)[0]?.name, 'kontiki-b', 'first the one that is used');
 });
 
-test('one that was copied from another node leads to the node where it lies now; a balancer stays', (t) => {
+test('a kubeconfig copied from another node is pointed at the local node, but a load balancer address is kept', (t) => {
   const nodes = { a: own, b: '192.0.2.2:6443' };
   t.is(defaultOf(withNodes(born, nodes, nodes.b)), `https://${nodes.b}`);
   const balanced = born.replace(own, 'api.example.org:443');
   t.is(defaultOf(withNodes(balanced, nodes, nodes.b)), 'https://api.example.org:443');
 });
 
-test('what people have added stays: namespaces, other clusters and comments; a file of another kind is left alone', (t) => {
+test("withNodes preserves the user's namespaces, other clusters and comments, and leaves an unrelated file unchanged", (t) => {
   const three = withNodes(born, { a: own, b: '192.0.2.2:6443' }, own) ?? '';
   const edited = three
     .replace('current-context: kontiki', '# mine\ncurrent-context: kontiki-b')

@@ -1,4 +1,4 @@
-/** On the machine of a server there is always a kubeconfig that works. */
+/** Tests that a server's machine always has a working kubeconfig. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ const textOf = (certificatePem: string): string =>
     nodes: [{ name: 'b', server: 'https://192.0.2.2:6443' }],
   });
 
-test('a withdrawn kubeconfig is replaced in the data directory and beside it; others stay', async (t) => {
+test("a revoked kubeconfig is replaced in the data directory and in the local cluster's directory, and other files are kept", async (t) => {
   const above = mkdtempSync(join(tmpdir(), 'kontiki-kubeconfig-'));
   t.teardown(() => rmSync(above, { recursive: true }));
   const data = join(above, 'n1');

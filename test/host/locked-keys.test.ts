@@ -1,4 +1,4 @@
-/** Keys of a data directory under a key of the operator. */
+/** Tests of encrypting a data directory's keys with a key supplied by the operator. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ function directoryOf(t: ExecutionContext): string {
   return directory;
 }
 
-test('with a key of the operator the disk alone opens nothing; a directory from before is locked at its next start', async (t) => {
+test('with an operator key, pki.json is encrypted on disk, and an existing plaintext directory is encrypted at its next start', async (t) => {
   const directory = directoryOf(t);
   const plain = createDisk(directory);
   const crypto = createCrypto();
@@ -41,7 +41,7 @@ test('with a key of the operator the disk alone opens nothing; a directory from 
   await t.throwsAsync(other, { code: 'KEY_FILE', message: /this is another key/ });
 });
 
-test('the key comes from a file or a systemd credential; a short one and a missing one are refused, and not quoted', (t) => {
+test('operatorKey reads a key file or a systemd credential, and rejects a short or missing key without printing it', (t) => {
   const directory = directoryOf(t);
   t.is(operatorKey({}), undefined);
   t.is(operatorKey({ CREDENTIALS_DIRECTORY: directory }), undefined);

@@ -1,4 +1,6 @@
-/** Who stands back when a node ends: its process and, where it has one of its own, its session. */
+/**
+ * Tests that a stopping node lowers the CPU priority of its process and, if it has its own session, of that session.
+ */
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
@@ -26,12 +28,12 @@ async function after(detached: boolean, loads = IDLE): Promise<unknown> {
   return JSON.parse(await text(child.stdout));
 }
 
-test('a node that ends gives way with its session, and leaves that of a terminal as it is', async (t) => {
+test("a stopping node lowers the priority of its process and its own session, but not of a terminal's session", async (t) => {
   t.deepEqual(await after(true), { nice: 5, sessionToo: existsSync(SESSION) });
   t.deepEqual(await after(false), { nice: 5, sessionToo: false });
 });
 
-test('on a busy machine a node that ends keeps its priority, or it would not end in time', async (t) => {
+test('on a busy machine a stopping node keeps its priority, so that it still exits in time', async (t) => {
   t.deepEqual(await after(true, '0.50 0.10 0.10 900/1000 4242'), { nice: 0, sessionToo: false });
   for (const [loads, want] of [
     ['1.90 0.10 0.10 3/500 4242', false],

@@ -1,9 +1,9 @@
-/** The objects that every cluster starts with, as each new leader asks for them. */
+/** Tests of the default objects of every cluster, which each new leader checks for. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { linesOf, readManifests } from '#src/host/manifests.ts';
 
-test('what is there is told by its first lines, and only the rest is read', async (t) => {
+test('readManifests identifies each default object by its header and fully parses only the missing ones', async (t) => {
   const all = await readManifests();
   t.true(all.length > 40);
   const heads: KubeObject[] = [];
@@ -15,7 +15,7 @@ test('what is there is told by its first lines, and only the rest is read', asyn
   );
 });
 
-test('the lines of a package begin with type, name and namespace, by which an object is known unread', (t) => {
+test('packaged manifest lines begin with type, name and namespace, so that an object is identified without parsing it all', (t) => {
   const [role, binding, ...others] = linesOf(
     `# A comment.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,4 +1,7 @@
-/** Files that commands write where somebody says so: tried first, whole or not at all, and nothing but plain files is replaced. */
+/**
+ * Tests of output files that the user names on the command line: they are checked before the work, written completely
+ * or not at all, and only regular files are replaced.
+ */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -30,7 +33,7 @@ function room(t: ExecutionContext): (name: string) => string {
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
 const flagsOf = (values: Record<string, string>) => ({ values, positionals: [] });
 
-test('a new file can be read as any other, one with secrets by its owner; an old one keeps its mode', async (t) => {
+test('writeOutput creates files with the default mode, secret files with 0600, and keeps the mode of an existing file', async (t) => {
   const at = room(t);
   await writeOutput(at('report'), 'a');
   t.is(modeOf(at('report')), 0o666 & ~process.umask());
@@ -43,7 +46,7 @@ test('a new file can be read as any other, one with secrets by its owner; an old
   t.deepEqual(readdirSync(at('.')), ['report', 'secret']);
 });
 
-test('a link stays a link, also one that leads nowhere yet, and a file keeps its other names', async (t) => {
+test('writeOutput preserves symlinks, even dangling ones, and hard links, and rejects a symlink loop', async (t) => {
   const at = room(t);
   mkdirSync(at('there'));
   writeFileSync(at('there/file'), 'old and longer');
@@ -60,7 +63,7 @@ test('a link stays a link, also one that leads nowhere yet, and a file keeps its
   await t.throwsAsync(outputTo(at('circle')), { message: /circle cannot be written: more than 40 links/ });
 });
 
-test('a pipe gets the text once, and its reader sees no end before', async (t) => {
+test('outputTo writes the text to a named pipe once, without sending the reader an early EOF', async (t) => {
   const at = room(t);
   execFileSync('mkfifo', [at('pipe')]);
   const read = readFile(at('pipe'), 'utf8');
@@ -71,7 +74,7 @@ test('a pipe gets the text once, and its reader sees no end before', async (t) =
   t.true(lstatSync(at('pipe')).isFIFO());
 });
 
-test('a device is written to and stays; what does not fit takes nothing from the others', async (t) => {
+test('writeOutput does not replace a device, and one full output does not stop writeAll from writing the others', async (t) => {
   const at = room(t);
   const before = lstatSync('/dev/full');
   await writeOutput('/dev/null', 'a');
@@ -82,7 +85,7 @@ test('a device is written to and stays; what does not fit takes nothing from the
   t.deepEqual([lstatSync('/dev/full').ino, lstatSync('/dev/full').mode], [before.ino, before.mode]);
 });
 
-test('what is open already gets the text behind what it has', (t) => {
+test('writeOutput to a redirected /dev/stdout appends after what was already printed', (t) => {
   const at = room(t);
   const script = `import { writeOutput } from '#src/host/output-file.ts'; console.log('a table'); await writeOutput('/dev/stdout', 'data');`;
   const run = [process.execPath, '--input-type=module', '-e', script];
@@ -90,7 +93,7 @@ test('what is open already gets the text behind what it has', (t) => {
   t.is(readFileSync(at('out'), 'utf8'), 'a table\ndata');
 });
 
-test('what cannot be written is refused before the work, by its flag, and leaves nothing', async (t) => {
+test('outputFlags rejects an unwritable path before the work starts, names the flag, and leaves no file behind', async (t) => {
   const at = room(t);
   const refused = (values: Record<string, string>, message: RegExp) =>
     t.throwsAsync(outputFlags(flagsOf(values), ['csv', 'json']), { message });
@@ -105,7 +108,7 @@ test('what cannot be written is refused before the work, by its flag, and leaves
   t.false(existsSync(at('new')));
 });
 
-test('work that fails on the way, or a check that does, keeps the old file', async (t) => {
+test('an output file keeps its old content when writing or verifying the new content fails', async (t) => {
   const at = room(t);
   writeFileSync(at('file'), 'old');
   const output = await outputTo(at('file'), { check: () => Promise.reject(new Error('it does not read back')) });

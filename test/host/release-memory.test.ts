@@ -28,10 +28,10 @@ for (const [what, text, isGivenBack] of [
 const filePagesKb = (): number => Number(/^RssFile:\s+(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1]);
 
 if (process.platform === 'linux')
-  test('a process goes on with fewer pages of its program', (t) => {
+  test('giveBackMemory reduces the resident file-backed pages, and the process keeps working', (t) => {
     const before = filePagesKb();
     giveBackMemory();
     t.true(filePagesKb() < before);
-    // What it calls now comes from the file again.
+    // Code that is called now is paged in from the executable again.
     t.is(new Intl.NumberFormat('en').format(1234.5), '1,234.5');
   });

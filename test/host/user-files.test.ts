@@ -1,4 +1,7 @@
-/** Settings and experiments as editors save them: read like the clean file, or refused with the cause. */
+/**
+ * Tests of settings and experiment files in the forms that editors save: each is either parsed like the clean file or
+ * rejected with the cause.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -31,7 +34,7 @@ const SAME: Record<string, (text: string) => string | Buffer> = {
   'empty documents around it': (text) => `---\n---\n${text}---\n# end\n`,
 };
 for (const [form, save] of Object.entries(SAME))
-  test(`read like the clean file: ${form}`, async (t) => {
+  test(`a settings or experiment file is parsed like the clean file: ${form}`, async (t) => {
     t.deepEqual(readSettings(fileWith(save(SETTINGS))), { name: 'a', times: { podEvictionMs: 300_000 } });
     const path = fileWith(EXPERIMENT);
     const clean = await experimentFrom(path);
@@ -51,12 +54,12 @@ const REFUSED: Record<string, [(text: string) => string | Buffer, RegExp]> = {
   'a tab': [(text) => text.replace('\n  ', '\n\t'), /indented with a tab/],
 };
 for (const [form, [save, message]] of Object.entries(REFUSED))
-  test(`refused with the cause: ${form}`, async (t) => {
+  test(`a settings or experiment file is rejected with the cause: ${form}`, async (t) => {
     t.throws(() => readSettings(fileWith(save(SETTINGS))), { code: 'CONFIG_INVALID', message });
     await t.throwsAsync(experimentFrom(fileWith(save(EXPERIMENT))), { message });
   });
 
-test('a decimal number is refused only where it may be a thousand times as much', async (t) => {
+test('a decimal number is rejected only when its dot could be a thousands separator, as in 1.500', async (t) => {
   const experiment = (line: string) => experimentFrom(fileWith(`name: a\n${line}\n`));
   await t.notThrowsAsync(experiment('load: { writesPerSecond: 1.125 }'));
   await t.notThrowsAsync(experiment('load: { writesPerSecond: 200.500 }'));

@@ -1,4 +1,4 @@
-/** What `kontiki doctor` makes of the figures of a machine. */
+/** Tests of the findings that `kontiki doctor` derives from a machine's measurements. */
 import { createServer, type AddressInfo } from 'node:net';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -132,7 +132,7 @@ for (const [title, finding, level, says] of cases)
     t.regex(`${measured} ${effect} ${remedy}`, says);
   });
 
-test('people read once of each node whose links lose packets', (t) => {
+test('poorLinksOf reports each node whose links lose packets once, and does not blame the links of a busy leader', (t) => {
   const peer = (name: string, late: number) => ({ name, address: '', connected: true, answers: 60, late });
   const nodes = [
     { name: 'a', peers: [peer('b', 9), peer('c.2', 12)] },
@@ -147,7 +147,7 @@ test('people read once of each node whose links lose packets', (t) => {
   t.deepEqual(poorLinksOf([busy, ...nodes.slice(1)]), [], 'a busy leader answers late over good links');
 });
 
-test('the disk is written to a little, and keeps nothing', async (t) => {
+test('the disk sync measurement makes few writes and leaves no files behind', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-examination-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const times = await syncTimesMs(directory);
@@ -155,7 +155,7 @@ test('the disk is written to a little, and keeps nothing', async (t) => {
   t.deepEqual(readdirSync(directory), []);
 });
 
-test('a port that is open, and one where nobody listens', async (t) => {
+test('the peer port check is ok for an open port and an error when nothing listens', async (t) => {
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -166,7 +166,7 @@ test('a port that is open, and one where nobody listens', async (t) => {
   t.regex(closed.measured, /\(links between nodes\): nothing listens there/);
 });
 
-test('a port that has answered is open, also when this process stood still for longer than it waits', async (t) => {
+test('the peer port check is ok for an open port even if this process was paused beyond the connect timeout', async (t) => {
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
@@ -175,7 +175,7 @@ test('a port that has answered is open, also when this process stood still for l
   t.is((await looked).level, 'ok');
 });
 
-test('a part that cannot be measured does not hide the others', async (t) => {
+test('examineMachine reports a check that cannot be measured and still runs the other checks', async (t) => {
   const config = { runtime: 'process', tunnel: 'auto', electionMs: 300 } as const;
   const findings = await examineMachine({ data: '/nowhere', config, limited: '' });
   t.regex(findings.find(({ check }) => check === 'disk-sync')?.measured ?? '', /could not be measured: ENOENT/);
