@@ -1,4 +1,7 @@
-/** A kubelet whose container engine is gone fences deleted Pods, so that their replicated volumes can move. In virtual time. */
+/**
+ * Tests, in virtual time, that a kubelet whose container engine is down fences deleted Pods, so that their replicated
+ * volumes can move to another node.
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
@@ -9,7 +12,9 @@ import { csiLab } from './csi-lab.ts';
 
 const claim = (claimName: string): Volume => ({ name: claimName, persistentVolumeClaim: { claimName } });
 
-/** The Pod `p` runs with a replicated volume and with `more`, and the engine has just gone. */
+/**
+ * Sets up a running Pod `p` with a replicated volume and the volumes in `more`, then takes the container engine down.
+ */
 async function withoutEngine(t: ExecutionContext, more: Volume[] = []) {
   const l = await csiLab(t, REPLICATED);
   await l.addVolume('data');
@@ -22,7 +27,7 @@ async function withoutEngine(t: ExecutionContext, more: Volume[] = []) {
 }
 
 for (const graceSeconds of [30, 0])
-  test(`a Pod deleted with a grace period of ${graceSeconds} s loses network and volume, and its container when the engine is back`, async (t) => {
+  test(`with the engine down, a Pod deleted with ${graceSeconds} s of grace loses network and volume, and its container once the engine is back`, async (t) => {
     const l = await withoutEngine(t);
     await l.pass(60_000);
     t.is(l.driver.staged.size, 1, 'it keeps its volume until it is deleted');
@@ -36,7 +41,7 @@ for (const graceSeconds of [30, 0])
     t.deepEqual([l.host.containers.size, l.driver.staged.size, l.bench.kubelet.listActors()], [0, 0, []]);
   });
 
-test('a deleted Pod stays in the API, with its volume in use, until the driver has unmounted it', async (t) => {
+test('with the engine down, a deleted Pod stays in the API, with its volume in use, until the driver has unmounted it', async (t) => {
   const l = await withoutEngine(t);
   l.driver.hangs = (method) => method === 'NodeUnstageVolume';
   await l.remove(30);
@@ -48,7 +53,7 @@ test('a deleted Pod stays in the API, with its volume in use, until the driver h
   t.true(await l.gone());
 });
 
-test('a Pod that is deleted while the engine restarts is stopped as usual', async (t) => {
+test('a Pod that is deleted during a short engine restart is stopped normally and not fenced', async (t) => {
   const l = await withoutEngine(t);
   await l.remove(30);
   await l.pass(9000);
@@ -62,7 +67,7 @@ for (const [what, volume] of [
   ['a volume of another driver', claim('foreign')],
   ['a hostPath', { name: 'host', hostPath: { path: '/srv' } }],
 ] as const)
-  test(`a deleted Pod that also has ${what} is not given up`, async (t) => {
+  test(`with the engine down, a deleted Pod that also has ${what} is not fenced`, async (t) => {
     const l = await withoutEngine(t, [volume]);
     await l.remove(30);
     await l.pass(120_000);
@@ -70,7 +75,7 @@ for (const [what, volume] of [
     t.deepEqual([l.dataplane.pods.size, l.driver.staged.size], [1, 1]);
   });
 
-test('a deleted Pod that was bound after the engine had gone is removed', async (t) => {
+test('a deleted Pod that was bound to the node after its engine went down is removed', async (t) => {
   const l = await withoutEngine(t);
   await l.addPod('late', 'data');
   await l.remove(30, 'late');

@@ -1,4 +1,7 @@
-/** Pods that no scheduler has looked at: what does not fit the node fails, in the words of Kubernetes. */
+/**
+ * Tests of kubelet admission for Pods that bypassed the scheduler: a Pod that does not fit the node fails with
+ * Kubernetes' messages.
+ */
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -88,7 +91,7 @@ for (const [what, pod, reason, message] of [
   });
 }
 
-test('admission: a full node, and one under pressure', (t) => {
+test("kubelet admission rejects a Pod on a full node, and under pressure according to the condition and the Pod's requests", (t) => {
   const full = refusalOfPod(podOf({}), { node, pressures: [], others: [other, other, other] });
   t.deepEqual(full, { reason: 'OutOfpods', message: lacks('pods, requested: 1, used: 3, capacity: 3') });
   const under = (pod: Pod, ...pressures: string[]): string | undefined =>
@@ -98,7 +101,7 @@ test('admission: a full node, and one under pressure', (t) => {
   t.is(under(podOf(wants({ memory: '1Mi' })), 'DiskPressure'), 'The node had condition: [DiskPressure]. ');
 });
 
-test('the room for a critical Pod comes from those that are promised least, and from as few as possible', (t) => {
+test('preemption for a critical Pod picks victims from the lowest QoS class, and as few as possible', (t) => {
   const named = (name: string, spec: Partial<PodSpec>): Pod => podOf(spec, { name, uid: name });
   const guaranteed = { resources: { requests: { cpu: '1', memory: '1Mi' }, limits: { cpu: '1', memory: '1Mi' } } };
   const others = [
@@ -121,7 +124,7 @@ test('the room for a critical Pod comes from those that are promised least, and 
   t.deepEqual(ended('1950m'), [], 'it would not fit without them either');
 });
 
-test('a critical Pod gets the room of another one', async (t) => {
+test('the kubelet preempts an ordinary Pod to admit a critical Pod', async (t) => {
   const b = await bench(t);
   const { cpu = '0' } = (await b.run(b.admin.get<Node>(NODES, 'n1'))).status?.allocatable ?? {};
   const asking = (amount: string): { containers: Container[] } => ({
@@ -138,7 +141,7 @@ test('a critical Pod gets the room of another one', async (t) => {
   t.true((await b.told()).includes('Preempting: Preempted in order to admit critical pod'));
 });
 
-test('Pods with nodeName: one of two gets the last port; who was taken stays, whatever the node is now', async (t) => {
+test('kubelet admission rejects Pods with a hostPort conflict or too much CPU, and keeps admitted Pods when node labels change', async (t) => {
   const b = await bench(t);
   const port = { containers: [app({ ports: [{ containerPort: 80, hostPort: 8080 }] })] };
   const both = [b.create(port, 'a'), b.create(port, 'b')];
@@ -156,7 +159,7 @@ test('Pods with nodeName: one of two gets the last port; who was taken stays, wh
   t.is(large?.message, `Pod was rejected: ${lacks('cpu, requested: 64000, used: 0, capacity: 2000')}`);
   t.true((await b.told()).includes(`OutOfcpu: ${lacks('cpu, requested: 64000, used: 0, capacity: 2000')}`));
 
-  // A label that somebody has given the node counts at once, and may be taken away from a Pod that runs.
+  // A label added to the Node counts for admission at once, and removing it does not affect a running Pod.
   const labels = async (value: string | null): Promise<unknown> =>
     await b.run(b.admin.patch(NODES, 'n1', { type: 'merge', body: { metadata: { labels: { disk: value } } } }));
   await labels('ssd');
@@ -168,7 +171,7 @@ test('Pods with nodeName: one of two gets the last port; who was taken stays, wh
   b.boot();
   await b.pass(3000);
   t.is((await b.pod('picky')).status?.phase, 'Running');
-  // Its port is free again.
+  // Deleting the Pod that holds the host port frees the port.
   const [holder = 'a'] = ['a', 'b'].filter((_, i) => states[i]?.phase === 'Running');
   await b.remove(0, holder);
   await b.pass(3000);
@@ -177,7 +180,7 @@ test('Pods with nodeName: one of two gets the last port; who was taken stays, wh
   t.is((await b.run(b.admin.get<Pod>(PODS, 'next', { namespace: 'default' }))).status?.phase, 'Running');
 });
 
-test('a controller that replaces what fails makes fewer and fewer Pods fail', async (t) => {
+test('the kubelet backs off rejecting Pods when their controller keeps replacing the rejected ones', async (t) => {
   const b = await bench(t);
   const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'r', uid: 'r1', controller: true };
   let failed = 0;

@@ -1,4 +1,4 @@
-/** The kubelet on the real registry and the simulated engine, in virtual time. */
+/** Test fixture: the kubelet with the real registry and the simulated container engine, in virtual time. */
 import type { ExecutionContext } from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { ContainerStatus, Pod, PodSpec } from '#src/api/objects/pod.ts';
@@ -27,13 +27,13 @@ export interface Bench extends ApiFixture {
   host: SimRuntimeHost;
   dataplane: SimDataplaneHost;
   kubelet: Kubelet;
-  /** Of the node, from its next boot on. */
+  /** Overrides of the kubelet's configuration, applied from the node's next boot on. */
   settings: Partial<KubeletConfig>;
-  /** Of the machine. */
+  /** The free resources that the simulated machine reports. */
   room: HostRoom;
-  /** Of its static Pods. */
+  /** The manifest files of the node's static Pods. */
   files: PodFile[];
-  /** kill -9 of the node; containers go on. */
+  /** Kills the node process as `kill -9` would; its containers keep running. */
   crash: () => void;
   boot: (client?: Client) => void;
   pass: (ms: number) => Promise<void>;
@@ -42,7 +42,7 @@ export interface Bench extends ApiFixture {
   gone: (name?: string) => Promise<boolean>;
   remove: (graceSeconds?: number, name?: string) => Promise<void>;
   reasons: () => Promise<string[]>;
-  /** `reason: message` of each event. */
+  /** Returns every Event as `reason: message`. */
   told: () => Promise<string[]>;
   running: () => string[];
 }
@@ -51,7 +51,7 @@ const nobody: Peers = {
   onStream: () => undefined,
   onRequest: () => undefined,
   states: () => [],
-} as unknown as Peers; // Streams are tried with the real links.
+} as unknown as Peers; // Streams are tested elsewhere, over the real peer links.
 
 export async function bench(
   t: ExecutionContext,
@@ -76,7 +76,7 @@ export async function bench(
     settings: {},
     room: { memoryAvailableBytes: 1 << 30 },
     files: [],
-    kubelet: undefined as unknown as Kubelet, // boot() below
+    kubelet: undefined as unknown as Kubelet, // Set by boot() below.
     boot(client = node) {
       seed += 1;
       clock = world.clock();

@@ -1,4 +1,7 @@
-/** Volumes of claims on a node: they outlive Pods, go with their volume, and are only this node's. */
+/**
+ * Tests of local volumes of PersistentVolumeClaims: their directories outlive Pods, are deleted with the
+ * PersistentVolume, and belong to one node.
+ */
 import test from 'ava';
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -11,7 +14,7 @@ import { app, bench, type Bench } from './bench.ts';
 
 const place = { namespace: 'default' };
 
-/** Bound to each other, as the binder leaves them. */
+/** Creates a PersistentVolume and a claim that are bound to each other, as the volume binder would leave them. */
 async function addBound(b: Bench, name: string, spec: Partial<PersistentVolume['spec']> = {}): Promise<void> {
   const { accessModes = ['ReadWriteOnce'], volumeMode = 'Filesystem' } = spec ?? {};
   const common = { accessModes, volumeMode, storageClassName: '' };
@@ -43,7 +46,7 @@ async function addBound(b: Bench, name: string, spec: Partial<PersistentVolume['
       },
     }),
   );
-  // No volume controller runs here that would remove the protection of a deleted volume.
+  // No volume controller runs in this test to remove the protection finalizer of a deleted volume, so drop it now.
   const change = { metadata: { finalizers: [DIRECTORY_FINALIZER] } };
   await b.run(b.admin.patch(PERSISTENT_VOLUMES, name, { type: 'merge', body: change }));
 }
@@ -53,7 +56,7 @@ const using = (claimName: string) => ({
   volumes: [{ name: 'v', persistentVolumeClaim: { claimName } }],
 });
 
-test('the directory of a claim outlives its Pods, and goes when its volume is deleted', async (t) => {
+test("a claim's directory outlives its Pods, and is removed with its PersistentVolume unless the reclaim policy is Retain", async (t) => {
   const b = await bench(t);
   await addBound(b, 'data');
   await addBound(b, 'kept', { persistentVolumeReclaimPolicy: 'Retain' });
@@ -72,7 +75,7 @@ test('the directory of a claim outlives its Pods, and goes when its volume is de
   t.deepEqual((await b.run(b.admin.list(PERSISTENT_VOLUMES))).items, []);
 });
 
-test('a volume that has lost its directory does not begin anew: its Pod waits, and is told what helps', async (t) => {
+test('a volume whose directory is lost is not recreated empty: its Pod stays Pending, and an Event gives the remedy', async (t) => {
   const b = await bench(t);
   await addBound(b, 'data');
   await b.create(using('data'));
@@ -97,7 +100,7 @@ test('a volume that has lost its directory does not begin anew: its Pod waits, a
   t.is((await b.pod('next')).status?.phase, 'Running');
 });
 
-test('that a volume is in use is said again when the API did not take it', async (t) => {
+test('the kubelet retries marking a PersistentVolume as used when the API rejected the first write', async (t) => {
   const b = await bench(t);
   b.crash();
   const node = b.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
@@ -138,7 +141,7 @@ for (const [title, isAway] of [
     await b.remove(0, 'old');
     await b.create(using('data'), 'new');
     await b.create({ containers: [app()] }, 'other');
-    // Removal waits for a confirmed list.
+    // The kubelet removes the old Pod only after it has a Pod list confirmed by a quorum.
     const node = b.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
     let hasQuorum = false;
     const cut: Client = {
@@ -166,7 +169,7 @@ for (const [title, isAway] of [
     t.true((await b.told()).some((line) => line.startsWith('WaitingForPredecessor')));
   });
 
-test('volumes of a Pod that was deleted while the node was away go, also without a sandbox; those of claims stay', async (t) => {
+test('emptyDirs of a Pod deleted while the node was down are removed even without a sandbox, and claim directories are kept', async (t) => {
   const b = await bench(t);
   await addBound(b, 'data');
   const volumes = [...using('data').volumes, { name: 'tmp', emptyDir: {} }];
@@ -175,7 +178,7 @@ test('volumes of a Pod that was deleted while the node was away go, also without
   await b.pass(3000);
   t.is(b.host.emptyDirs.size, 3);
   b.crash();
-  // As after docker system prune -f, or a kill before the sandbox was made.
+  // Simulate `docker system prune -f`, or a kill before the sandbox was created.
   b.host.containers.clear();
   b.host.sandboxes.clear();
   await b.remove(0);
@@ -184,7 +187,7 @@ test('volumes of a Pod that was deleted while the node was away go, also without
   t.deepEqual(new Set(b.host.emptyDirs.keys()), new Set(['pvc-data/data', `${metadata.uid}/tmp`]));
 });
 
-test('who takes the cluster down leaves volumes of claims alone', async (t) => {
+test('taking the cluster down removes emptyDirs but keeps the directories of claims', async (t) => {
   const b = await bench(t);
   await addBound(b, 'data');
   const { containers, volumes } = using('data');
@@ -196,7 +199,7 @@ test('who takes the cluster down leaves volumes of claims alone', async (t) => {
   t.deepEqual([...b.host.emptyDirs.keys()], ['pvc-data/data']);
 });
 
-test('what cannot be mounted is told, and the Pod waits', async (t) => {
+test('a Pod whose volume cannot be mounted stays Pending, and an Event gives the reason', async (t) => {
   const b = await bench(t);
   const csi = (volumeHandle: string, node: string) => ({
     csi: { driver: LOCAL_PATH, volumeHandle, volumeAttributes: { node } },
@@ -222,7 +225,7 @@ test('what cannot be mounted is told, and the Pod waits', async (t) => {
   t.is((await b.pod('host')).status?.phase, 'Running');
 });
 
-test('a node changes nothing of a volume but its own finalizer, and that it is in use', async (t) => {
+test('a node may change only its own finalizer and the in-use annotation, and only on its own PersistentVolumes', async (t) => {
   const b = await bench(t);
   await addBound(b, 'mine');
   await addBound(b, 'other', {
@@ -245,7 +248,7 @@ test('a node changes nothing of a volume but its own finalizer, and that it is i
   t.is(await patch('mine', { metadata: { finalizers: null } }), 'done');
 });
 
-test('a Pod whose devices have no driver here says so, and waits', async (t) => {
+test('a Pod whose ResourceClaim has no driver on the node stays Pending, and an Event says why', async (t) => {
   const b = await bench(t);
   const claims = { group: 'resource.k8s.io', version: 'v1', resource: 'resourceclaims' };
   const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu' } }];
@@ -270,7 +273,7 @@ test('a Pod whose devices have no driver here says so, and waits', async (t) => 
   );
 });
 
-test('a directory for one Pod is mounted for one Pod', async (t) => {
+test('a ReadWriteOncePod local volume is mounted for only one Pod at a time', async (t) => {
   const b = await bench(t);
   await addBound(b, 'own', { accessModes: ['ReadWriteOncePod'] });
   await b.create(using('own'), 'first');
@@ -284,7 +287,7 @@ test('a directory for one Pod is mounted for one Pod', async (t) => {
   t.is((await b.pod('second')).status?.phase, 'Running');
 });
 
-test('a device of the machine is given to a container as a block volume', async (t) => {
+test('a local PersistentVolume with volumeMode Block is passed to the container as a device', async (t) => {
   const b = await bench(t);
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: ['n1'] }];
   const nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions }] } };
@@ -297,7 +300,7 @@ test('a device of the machine is given to a container as a block volume', async 
   t.deepEqual(container?.spec.devices, [{ hostPath: '/dev/sdb', containerPath: '/dev/data', permissions: 'r' }]);
 });
 
-test('no Pod starts on a volume that the restore of the cluster is still filling', async (t) => {
+test('a Pod stays Pending while its volume is still being filled by a cluster restore', async (t) => {
   const b = await bench(t);
   await addBound(b, 'data');
   const annotate = (value: string | null): Promise<unknown> => {

@@ -1,4 +1,4 @@
-/** The kubelet's bench with CSI drivers that follow the protocol. */
+/** Test fixture: the kubelet fixture extended with CSI drivers that follow the CSI protocol. */
 import type { ExecutionContext } from 'ava';
 import { attachmentName } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -11,7 +11,7 @@ const place = { namespace: 'default' };
 export async function csiLab(t: ExecutionContext, driverName = 'disk.example.com') {
   const driver = new TestDriver(driverName);
   const slow = new TestDriver('slow.example.com');
-  // The API would refuse its name, and with it the CSINode as a whole.
+  // A driver with an invalid name. The API would reject the name, and with it the whole CSINode.
   const nonsense = new TestDriver('no name');
   const b = await bench(t, undefined, undefined, undefined, memoryPlugins([nonsense, driver, slow]));
   return {
@@ -19,7 +19,7 @@ export async function csiLab(t: ExecutionContext, driverName = 'disk.example.com
     bench: b,
     driver,
     slow,
-    /** A claim with its volume, attached. */
+    /** Creates a claim with its PersistentVolume, attached to the node. */
     async addVolume(name: string, of: TestDriver = driver, more: object = {}, like = {}) {
       of.volumes.set(name, 1);
       const common = { accessModes: ['ReadWriteOnce'], storageClassName: '', ...like };

@@ -1,4 +1,4 @@
-/** Volumes of CSI drivers on a node, in virtual time, with a driver that keeps to the protocol. */
+/** Tests of CSI volumes on a node, in virtual time, with a driver that follows the CSI protocol. */
 import test from 'ava';
 import { attachmentName } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -10,7 +10,7 @@ import { csiLab } from './csi-lab.ts';
 
 const place = { namespace: 'default' };
 
-test('a volume is staged once, published for each Pod, and undone after the last; the node says what it has', async (t) => {
+test('a CSI volume is staged once, published per Pod and unstaged after the last Pod, and the node reports drivers and volumes in use', async (t) => {
   const l = await csiLab(t);
   l.driver.volumesMax = 7;
   l.bench.crash();
@@ -44,7 +44,7 @@ test('a volume is staged once, published for each Pod, and undone after the last
   t.deepEqual((await inUse()) ?? [], []);
 });
 
-test('a killed node process: nothing is unmounted under a Pod that runs, and what is of no Pod any more is undone', async (t) => {
+test('after the node process is killed, CSI volumes of running Pods stay mounted and those of deleted Pods are unmounted', async (t) => {
   const l = await csiLab(t);
   for (const name of ['kept', 'gone']) {
     await l.addVolume(name);
@@ -65,13 +65,13 @@ test('a killed node process: nothing is unmounted under a Pod that runs, and wha
     l.driver.calls.filter((call) => /^Node(Un)?(publish|stage)/i.test(call)),
     ['NodeUnpublishVolume', 'NodeUnstageVolume'],
   );
-  // The volumes of what runs on are known still.
+  // The restarted kubelet still tracks the volumes of the Pods that kept running.
   await l.remove(1, 'kept');
   await l.pass(5_000);
   t.deepEqual([l.driver.published.size, l.driver.staged.size], [0, 0]);
 });
 
-test('a driver that hangs holds up its own Pods alone, and says so; they go on when it answers', async (t) => {
+test('a hanging CSI driver blocks only the Pods that use it, with an Event, and they start once it responds', async (t) => {
   const l = await csiLab(t);
   l.slow.hangs = (method) => method === 'NodeStageVolume';
   await l.addVolume('stuck', l.slow);
@@ -91,7 +91,7 @@ test('a driver that hangs holds up its own Pods alone, and says so; they go on w
   t.is((await l.pod('stuck')).status?.phase, 'Running');
 });
 
-test('a volume that has grown: its file system follows while the Pod runs', async (t) => {
+test('the file system of an expanded CSI volume is resized while its Pod runs', async (t) => {
   const l = await csiLab(t);
   const metadata = { name: 'keys', ...place };
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata, data: { pass: btoa('word') } };
@@ -113,7 +113,7 @@ test('a volume that has grown: its file system follows while the Pod runs', asyn
   t.false(JSON.stringify(status).includes('FileSystemResizePending'));
 });
 
-test('a volume that is being detached is not mounted: the Pod waits until it is attached again', async (t) => {
+test('a CSI volume that is being detached is not mounted, and the Pod waits until it is attached again', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('data');
   const attachment = attachmentName({ driver: l.driver.name, handle: 'data', node: 'n1' });
@@ -139,7 +139,7 @@ test('a volume that is being detached is not mounted: the Pod waits until it is 
   t.is((await l.pod('a')).status?.phase, 'Running');
 });
 
-test('after a restart of the machine a volume that two Pods share is staged anew before it is published', async (t) => {
+test('after a machine reboot, a CSI volume shared by two Pods is staged again before it is published', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('data');
   for (const name of ['a', 'b']) await l.addPod(name, 'data');
@@ -159,7 +159,7 @@ test('after a restart of the machine a volume that two Pods share is staged anew
   );
 });
 
-test('a Pod that ended while its driver was away gives its volume back when the driver answers again', async (t) => {
+test('the volume of a Pod that finished while its CSI driver was down is released when the driver is back', async (t) => {
   const l = await csiLab(t);
   l.host.programs.set('job', { runMs: 2_000, exitCode: 0 });
   await l.addVolume('data');
@@ -177,7 +177,7 @@ test('a Pod that ended while its driver was away gives its volume back when the 
   t.deepEqual([l.driver.published.size, l.driver.staged.size], [0, 0]);
 });
 
-test('a block volume is a device of its container, and no folder', async (t) => {
+test('a CSI block volume is passed to the container as a device, not as a directory', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('raw', l.driver, {}, { volumeMode: 'Block' });
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'raw' } }];
@@ -204,7 +204,7 @@ test('a block volume is a device of its container, and no folder', async (t) => 
   );
 });
 
-test('a volume for one Pod is for one Pod, also where no scheduler was asked', async (t) => {
+test('a ReadWriteOncePod CSI volume is published for only one Pod at a time, even when the scheduler is bypassed', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('own', l.driver, {}, { accessModes: ['ReadWriteOncePod'] });
   await l.addPod('first', 'own');
@@ -236,7 +236,7 @@ test('a container whose volume is unmounted is stopped, and starts only when the
   t.is(l.driver.fileSystems.size, 1);
 });
 
-test('a container is restarted when another file system has taken the place of its own, also while its node was away', async (t) => {
+test('a container is restarted when the file system under its CSI mount is replaced, even while the node was down', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('data');
   await l.addPod('db', 'data');
@@ -258,7 +258,7 @@ test('a container is restarted when another file system has taken the place of i
   }
 });
 
-test('a volume that fails again and again leaves its container to the back-off', async (t) => {
+test('a CSI volume that fails repeatedly restarts its container with back-off', async (t) => {
   const l = await csiLab(t);
   await l.addVolume('data');
   await l.addPod('db', 'data');

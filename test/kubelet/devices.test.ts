@@ -1,4 +1,7 @@
-/** Devices of a Pod's claims on a node whose driver is there: made ready before the containers, given back after them. */
+/**
+ * Tests of the devices of a Pod's ResourceClaims on a node with their DRA driver: they are prepared before the
+ * containers start and unprepared after they end.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
@@ -14,7 +17,7 @@ import { app, bench } from './bench.ts';
 const place = { namespace: 'default' };
 const driver = 'gpu.example.com';
 
-test('a container gets the devices that it names; they are given back when the Pod has ended', async (t) => {
+test('a container gets the CDI devices of the claims it names, and they are unprepared when the Pod has ended', async (t) => {
   const calls: string[] = [];
   const memory = memoryPlugins([]);
   const plugins = (clock: NodeClock): Plugins => ({
@@ -81,7 +84,7 @@ test('a container gets the devices that it names; they are given back when the P
   t.is(calls.at(-1), 'NodeUnprepareResources two');
 });
 
-test('of two Pods that leave together the last gives back the devices that they share', async (t) => {
+test('when two Pods that share a ResourceClaim end together, its devices are unprepared exactly once', async (t) => {
   const calls: string[] = [];
   const results = [{ request: 'r', driver, pool: 'n1', device: 'g' }];
   const reservedFor = ['a', 'b'].map((uid) => ({ resource: 'pods', name: uid, uid }));

@@ -1,4 +1,7 @@
-/** Each call and each stream of the engine fails in turn for one Pod. That Pod recovers, and nothing else notices. */
+/**
+ * Tests that make each call and each stream of the container engine fail in turn for one Pod. That Pod must recover,
+ * and nothing else may be affected.
+ */
 import test from 'ava';
 import { Fault } from '#src/base/fault.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
@@ -10,7 +13,7 @@ type Call = (...args: unknown[]) => Promise<unknown>;
 
 const STREAM_POINTS: Point[] = ['in its output', 'in its exit'];
 const CALL_POINTS: Point[] = ['before its effect', 'after its effect'];
-/** With the last one, a driver has forgotten to translate an error. */
+/** The errors to inject. The last one simulates a driver that did not translate an error into a `Fault`. */
 const ERRORS = [
   new Fault('RUNTIME_UNAVAILABLE', 'cut', 'later'),
   new Fault('RUNTIME_REFUSED', 'refused', 'later'),
@@ -61,7 +64,7 @@ const VICTIM = {
 };
 
 for (const point of [...CALL_POINTS, ...STREAM_POINTS])
-  test(`a Pod starts and is removed whichever call fails ${point}, and its neighbour keeps running`, async (t) => {
+  test(`a Pod starts and is removed whichever engine call fails ${point}, and another Pod keeps running`, async (t) => {
     let plan: { name: string; callsLeft: number; error: Error } | undefined;
     const called = new Set<string>();
     const intercept = (name: string, call: () => Promise<unknown>): Promise<unknown> => {
@@ -93,7 +96,7 @@ for (const point of [...CALL_POINTS, ...STREAM_POINTS])
     t.true(called.isSupersetOf(new Set(['runSandbox', 'createContainer', 'exec', 'signalContainer', 'remove'])));
     let lives = 0;
     for (const name of STREAM_POINTS.includes(point) ? ['exec'] : [...called])
-      // Until a whole life has fewer such calls than the number of the one that is to fail.
+      // Fail the nth call for growing n, until a Pod's whole lifecycle makes fewer than n such calls.
       for (let nth = 1; nth === 1 || (plan?.callsLeft ?? 1) <= 0; nth += 1) {
         const error = ERRORS[(lives += 1) % ERRORS.length]!;
         plan = { name, callsLeft: nth, error };

@@ -1,10 +1,10 @@
-/** Containers that hang in the engine are their own Pods' trouble: on the simulated engine, in virtual time. */
+/** Tests that a container hanging in the engine affects only its own Pod, on the simulated engine in virtual time. */
 import test from 'ava';
 import { PLACE_MS } from '#src/kubelet/start-limit.ts';
 import { Fault } from '#src/base/fault.ts';
 import { app, bench, first } from './bench.ts';
 
-test('starts that hang, more than may be under way at once, hold up no other Pod', async (t) => {
+test('hanging container starts do not block other Pods, even when they exceed the limit of concurrent starts', async (t) => {
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
     async startContainer(id) {
@@ -21,7 +21,7 @@ test('starts that hang, more than may be under way at once, hold up no other Pod
   t.true(b.kubelet.isReady());
 });
 
-test('a sandbox of no Pod that cannot be removed holds up no new Pod', async (t) => {
+test('an orphaned sandbox whose removal hangs does not block a new Pod', async (t) => {
   let hangs = false;
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
@@ -42,7 +42,7 @@ test('a sandbox of no Pod that cannot be removed holds up no new Pod', async (t)
   t.is((await b.pod()).status?.phase, 'Running');
 });
 
-test('a container that cannot be looked at when its node is back is not made a second time', async (t) => {
+test('a container whose state is unknown after a node restart is not created a second time', async (t) => {
   let hangs = false;
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
@@ -64,7 +64,7 @@ test('a container that cannot be looked at when its node is back is not made a s
   t.like(first(await b.pod()), { restartCount: 0, ready: true });
 });
 
-test('a container whose start was not answered, and that could not be removed, goes before the next try', async (t) => {
+test('a container whose start got no response and whose removal failed is removed before the next attempt', async (t) => {
   const away = new Fault('RUNTIME_UNAVAILABLE', 'no answer', 'later');
   let isAway = true;
   const b = await bench(t, undefined, undefined, (runtime) => ({

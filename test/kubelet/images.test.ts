@@ -1,4 +1,7 @@
-/** Images between nodes: the real exchange, puller and archives, on engines that are maps and links in memory. */
+/**
+ * Tests of sharing images between nodes. The image exchange, the puller and the archives are real; the engines are maps
+ * and the links are in memory.
+ */
 import { hash } from 'node:crypto';
 import { text } from 'node:stream/consumers';
 import { gzipSync, zstdCompressSync } from 'node:zlib';
@@ -28,7 +31,7 @@ const v1 = await tinyImage('v1');
 const v2 = await tinyImage('v2');
 const PINNED = `app@sha256:${'1'.repeat(64)}`;
 
-/** Both ends of one stream. */
+/** Returns the two ends of an in-memory stream. */
 function pair(): [ByteStream, ByteStream] {
   const ends = [0, 1].map(() => ({
     chunks: [] as (Uint8Array | undefined)[],
@@ -59,7 +62,9 @@ function pair(): [ByteStream, ByteStream] {
   return [side(0), side(1)];
 }
 
-/** An engine that maps names to images. Its registry gives `registry.image`, and is away without one. */
+/**
+ * A fake engine that maps names to images. Its registry serves `registry.image`, and is unreachable when that is unset.
+ */
 function engine(registry: { image?: TinyImage }) {
   const names = new Map<string, string>();
   const ids = new Set<string>();
@@ -114,7 +119,7 @@ function engine(registry: { image?: TinyImage }) {
   return { runtime: calls as Runtime, tag, idOf: (name: string) => names.get(fullImageName(name)) };
 }
 
-/** The nodes a, b and c. Those in `away` have no links. */
+/** Creates the nodes a, b and c. Nodes listed in `away` are disconnected from the others. */
 function cluster() {
   const registry: { image?: TinyImage } = {};
   const away = new Set<string>();
@@ -144,7 +149,7 @@ function cluster() {
     const own = engine(registry);
     const parts = { runtime: own.runtime, clock: createWorld().clock(), log: memoryLog(), client };
     const images = createImageExchange({ ...parts, peers });
-    /** The id of the image with which a container would start. */
+    /** Returns the id of the image that a container would start with. */
     const start = async (
       image: string,
       { namespace = 'default', ...wish }: Partial<ImageWish> & { namespace?: string } = {},
@@ -159,7 +164,7 @@ function cluster() {
   return { a: node('a'), b: node('b'), c: node('c'), registry, away, api };
 }
 
-test('while the registry is away, a container with the policy Always restarts with its own image and never with an older one', async (t) => {
+test('while the registry is unreachable, a container with pull policy Always restarts with its own image, never an older one', async (t) => {
   const { a, b, c } = cluster();
   a.tag('app', v2.digest);
   b.tag('app', v1.digest);
@@ -171,7 +176,7 @@ test('while the registry is away, a container with the policy Always restarts wi
   t.deepEqual([a.idOf('app'), b.idOf('app'), c.idOf('app')], [v2.digest, v1.digest, undefined]);
 });
 
-test('a node fetches a tag from others only if it means the same image on all of them', async (t) => {
+test('a node fetches a tag from other nodes only if the tag refers to the same image on all of them', async (t) => {
   const { a, b, c } = cluster();
   a.tag('app:1', v2.digest);
   b.tag('app:1', v1.digest);
@@ -190,7 +195,7 @@ test('an image that a Pod names by digest is fetched from another node with any 
   t.is(await b.start(PINNED), v1.digest);
 });
 
-test('a private image is fetched only for the Secret that has pulled it', async (t) => {
+test('a private image is fetched from another node only with the pull Secret that originally pulled it', async (t) => {
   const { a, b, registry } = cluster();
   const login = (uid: string): RegistryCredentials => ({
     registry: 'r',
@@ -205,7 +210,7 @@ test('a private image is fetched only for the Secret that has pulled it', async 
   await t.throwsAsync(a.runtime.ensureImage('app:1', 'Never'), { code: 'RUNTIME_IMAGE_PRIVATE' });
 });
 
-test('a loaded image replaces its name on all nodes, and on one that was away before its next container starts', async (t) => {
+test('a loaded image takes over its tag on all nodes, and on a disconnected node before its next container starts', async (t) => {
   const { a, b, c, away } = cluster();
   await a.images.load(chunked(await v1.docker('app:1')));
   away.add('c');
@@ -222,7 +227,7 @@ test('a loaded image replaces its name on all nodes, and on one that was away be
   t.is(await c.start('app:1', { policy: 'Always' }), v2.digest, 'also while the registry is away');
 });
 
-test('a node that starts gets the loaded images without a Pod that needs them', async (t) => {
+test('a starting node fetches the loaded images even if no Pod needs them', async (t) => {
   const { a, c, away } = cluster();
   away.add('c');
   await a.images.load(chunked(await v1.docker('app:1')));
@@ -236,7 +241,7 @@ test('a node that starts gets the loaded images without a Pod that needs them', 
   t.is(c.idOf('app:1'), v1.digest);
 });
 
-test('a Pod waits with the reason if no connected node has its loaded image', async (t) => {
+test('a container start fails with a pull error if no connected node has its loaded image', async (t) => {
   const { a, c, away } = cluster();
   c.tag('app:1', v1.digest);
   away.add('c');
@@ -258,7 +263,7 @@ test('a tag that is pulled after a load is not set back to the loaded image', as
   t.is(await a.start('app'), v2.digest);
 });
 
-test('the image of a namespace reaches only its Pods, whatever name the archive has', async (t) => {
+test("an image loaded for a namespace is used only by that namespace's Pods, whatever name the archive gives it", async (t) => {
   const { a, b, registry } = cluster();
   await a.images.load(chunked(await v1.docker('app:1')));
   await a.images.load(chunked(await v2.docker('app:1', 'localhost:5000/nginx:1')), { namespace: 'shop' });
@@ -283,7 +288,7 @@ test('a load that cannot be recorded fails, and the earlier image keeps its name
   t.is(await a.start('app:1'), v1.digest);
 });
 
-test("push takes the asked node's image, and refuses to choose between the images of others", async (t) => {
+test('image push distributes the image of the node it is run on, and refuses to choose between differing images of other nodes', async (t) => {
   const { a, b, c } = cluster();
   b.tag('app:1', v2.digest);
   c.tag('app:1', v1.digest);
@@ -305,7 +310,7 @@ for (const [format, archive, name] of [
   ['OCI with the standard name', await v1.oci({ 'org.opencontainers.image.ref.name': 'app:1' })],
   ['OCI with only a tag, and --name', await v1.oci({ 'org.opencontainers.image.ref.name': '1' }), 'app:1'],
 ] as const)
-  test(`an archive is loaded: ${format}`, async (t) => {
+  test(`an image archive is loaded onto other nodes: ${format}`, async (t) => {
     const { a, b } = cluster();
     await a.images.load(chunked(archive, 3), { name });
     t.is(b.idOf('app:1'), v1.digest);
@@ -322,14 +327,14 @@ for (const [flaw, archive, message] of [
   ['no name', await v1.docker(), /has no name in the archive; give it one with --name/],
   ['an invalid name', await v1.docker('App One'), /"App One" cannot be the name/],
 ] as const)
-  test(`an archive is refused and changes nothing: ${flaw}`, async (t) => {
+  test(`an invalid image archive is rejected and changes nothing: ${flaw}`, async (t) => {
     const { a, api } = cluster();
     await t.throwsAsync(a.images.load(chunked(archive)), { message });
     t.deepEqual([await a.runtime.listImages(), api.stored], [[], undefined]);
     await t.notThrowsAsync(a.images.load(chunked(whole)), 'the next load does not wait for it');
   });
 
-test('a namespace cannot fill the list of loaded images', (t) => {
+test('a namespace may have at most 200 loaded images', (t) => {
   const image = (tag: number): LoadedImage => ({
     name: `a/b:${tag}`,
     namespace: 'shop',
@@ -342,7 +347,7 @@ test('a namespace cannot fill the list of loaded images', (t) => {
   t.throws(() => withImages(full, [image(200)]), { message: /a namespace may have 200 loaded images/ });
 });
 
-test('names of one image are known as such; only a registry that is away is gone around', (t) => {
+test('fullName normalizes equivalent image names, and isRegistryAway matches network errors but not denied pulls', (t) => {
   for (const name of ['app', 'app:latest', 'library/app', 'docker.io/app', 'docker.io/library/app:latest'])
     t.is(fullName(name), 'docker.io/library/app:latest', name);
   t.is(fullName('localhost:5000/app'), 'localhost:5000/app:latest');

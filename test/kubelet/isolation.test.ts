@@ -1,4 +1,6 @@
-/** What a kubelet refuses so that a Pod gets no more of the machine than its namespace allows. */
+/**
+ * Tests of the Pods that a kubelet rejects so that no Pod gets more access to the machine than its namespace allows.
+ */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { refusedField } from '#src/kubelet/spec/refused-fields.ts';
@@ -6,7 +8,7 @@ import { securityOf } from '#src/kubelet/spec/security.ts';
 
 const container = { name: 'c', image: 'i' };
 
-test('a Pod under Pod Security does not run as a process of the machine', (t) => {
+test('a Pod under Pod Security is rejected by the runtime that runs Pods as host processes', (t) => {
   const pod: Pod = {
     metadata: { annotations: { 'kontiki/pod-security': 'baseline' } },
     spec: { containers: [container] },

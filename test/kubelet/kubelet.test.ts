@@ -1,6 +1,7 @@
 /**
- * The kubelet on the real registry and the simulated engine, in virtual time: what `kubectl get pod` shows of a
- * life, what a restart of the node changes (nothing), and what may be removed (only what is proven to be over).
+ * Tests of the kubelet with the real registry and the simulated engine, in virtual time. They cover the status that
+ * `kubectl get pod` shows over a Pod's lifecycle, that a node restart changes nothing, and that only what is proven to
+ * be finished is removed.
  */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
@@ -14,7 +15,7 @@ import type { NodeClock } from '#src/lab/sim/clock.ts';
 import { endContainer, loseSandbox } from '#src/lab/sim/runtime-host.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
-test('the node registers itself: labels, capacity, Ready, and a Lease that it renews', async (t) => {
+test('the kubelet registers its Node with labels, capacity and Ready, and renews its Lease', async (t) => {
   const { admin, run, pass, clock } = await bench(t);
   const node = await run(
     admin.get<{ status: { conditions: { type: string; status: string }[] } } & Pod>(
@@ -34,7 +35,7 @@ test('the node registers itself: labels, capacity, Ready, and a Lease that it re
   t.true(Date.parse(after) - Date.parse(before) >= 20_000, `${before} … ${after} at ${formatTime(clock.wallMs())}`);
 });
 
-test('a Pod is created, runs and becomes ready, as Kubernetes words it', async (t) => {
+test('a new Pod runs and becomes ready, with the status and conditions that Kubernetes reports', async (t) => {
   const { create, pass, pod, reasons, dataplane } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -56,7 +57,7 @@ for (const [policy, want, pullMs] of [
   ['IfNotPresent', ['Pulling', 'Pulled', 'Created', 'Started'], 5000],
   ['Never', ['Pulled', 'Created', 'Started'], 1],
 ] as const) {
-  test(`an image of policy ${policy} that takes ${pullMs} ms is told as ${want[0]}`, async (t) => {
+  test(`an image pull with policy ${policy} that takes ${pullMs} ms is reported with the Event ${want[0]}`, async (t) => {
     const { create, pass, reasons } = await bench(t, (host) => (host.latency.pull = pullMs));
     await create({ containers: [{ ...app(), imagePullPolicy: policy }] });
     await pass(2000 + pullMs);
@@ -65,7 +66,7 @@ for (const [policy, want, pullMs] of [
   });
 }
 
-test('a container that crashes restarts at once, then with back-off, and says CrashLoopBackOff', async (t) => {
+test('a crashing container restarts at once, then with back-off, and reports CrashLoopBackOff', async (t) => {
   const { create, pass, pod, reasons } = await bench(t, (host) =>
     host.programs.set('app', { runMs: 100, exitCode: 3 }),
   );
@@ -90,7 +91,7 @@ test('a container that crashes restarts at once, then with back-off, and says Cr
 });
 
 for (const runMs of [500, 0])
-  test(`restartCount rises with the new container, which is shown as running, also if that takes ${runMs} ms`, async (t) => {
+  test(`restartCount increases with the new container, which is first shown as running, even if it runs for only ${runMs} ms`, async (t) => {
     const { create, pass, admin, run } = await bench(t, (host) => {
       host.programs.set('app', { runMs, exitCode: 3 });
       host.latency.start = 200;
@@ -125,7 +126,7 @@ for (const [policy, exitCode, phase] of [
   ['Never', 1, 'Failed'],
   ['OnFailure', 0, 'Succeeded'],
 ] as const)
-  test(`restartPolicy ${policy}, exit ${exitCode}: ${phase}, and the sandbox and its address are given back`, async (t) => {
+  test(`a Pod with restartPolicy ${policy} and exit code ${exitCode} becomes ${phase}, and its sandbox and IP address are released`, async (t) => {
     const { create, pass, pod, host, dataplane } = await bench(t, (h) =>
       h.programs.set('app', { runMs: 100, exitCode }),
     );
@@ -152,7 +153,7 @@ test('finished Pods do not use up the addresses of the node', async (t) => {
   t.is((await pod('j11')).status?.phase, 'Succeeded');
 });
 
-test('init containers run one after another, before the others; a failed one ends a Pod that never restarts', async (t) => {
+test('init containers run in order before the other containers, and a failed one fails a Pod with restartPolicy Never', async (t) => {
   const { create, pass, pod, host } = await bench(t, (h) => {
     h.programs.set('one', { runMs: 1000 });
     h.programs.set('bad', { runMs: 100, exitCode: 2 });
@@ -205,7 +206,7 @@ test('a sidecar starts before the containers it serves, counts for readiness, an
   t.is((await pod()).status?.phase, 'Succeeded');
 });
 
-test('a sidecar that crashes holds up no init container after the next, nor the others', async (t) => {
+test('a sidecar that crashes after its start blocks neither later init containers nor the main containers', async (t) => {
   const { create, pass, pod } = await bench(t, (host) => {
     host.programs.set('side', { runMs: 1000, exitCode: 1 });
     host.programs.set('init', { runMs: 4000 });
@@ -222,7 +223,7 @@ test('a sidecar that crashes holds up no init container after the next, nor the 
   t.is(initContainerStatuses?.[0]?.state?.waiting?.reason, 'CrashLoopBackOff');
 });
 
-test('an ephemeral container runs once beside the others and decides nothing', async (t) => {
+test("an ephemeral container runs once and affects neither the Pod's readiness nor its phase", async (t) => {
   const { admin, run, create, pass, pod, crash, boot } = await bench(t, (host) => {
     host.programs.set('work', { runMs: 20_000 });
     host.programs.set('tool', { runMs: 3000, exitCode: 1 });
@@ -251,7 +252,7 @@ test('an ephemeral container runs once beside the others and decides nothing', a
     phase: 'Running',
     ephemeralContainerStatuses: [{ restartCount: 0, state: { terminated: { exitCode: 1 } } }],
   });
-  // Another life of the node does not run it again.
+  // A restarted node does not run the ephemeral container again.
   crash();
   boot();
   await pass(2000);
@@ -260,7 +261,7 @@ test('an ephemeral container runs once beside the others and decides nothing', a
   t.is((await pod()).status?.phase, 'Succeeded');
 });
 
-test('probes: startup holds the others back, readiness follows its answers, liveness restarts', async (t) => {
+test('a startup probe delays the other probes, a readiness probe sets Ready, and a failed liveness probe restarts the container', async (t) => {
   let status = 500;
   const { create, pass, pod, reasons } = await bench(t, (host) => host.programs.set('app', { probe: () => status }));
   const http = { httpGet: { path: '/', port: 80 }, periodSeconds: 1 };
@@ -286,7 +287,7 @@ test('probes: startup holds the others back, readiness follows its answers, live
   t.is(condition(await pod(), 'Ready'), 'False');
 });
 
-test('a deleted Pod gets SIGTERM and its grace, then SIGKILL, and leaves nothing', async (t) => {
+test('a deleted Pod gets SIGTERM, then SIGKILL after its grace period, and leaves no container, sandbox or network behind', async (t) => {
   const { create, pass, gone, remove, running, host, dataplane } = await bench(t, (h) =>
     h.programs.set('app', { termMs: 'never' }),
   );
@@ -301,7 +302,7 @@ test('a deleted Pod gets SIGTERM and its grace, then SIGKILL, and leaves nothing
   t.deepEqual([host.containers.size, host.sandboxes.size, dataplane.pods.size], [0, 0, 0]);
 });
 
-test('preStop runs before SIGTERM and counts against the grace', async (t) => {
+test('a preStop hook runs before SIGTERM and counts against the grace period', async (t) => {
   const commands: string[] = [];
   const { create, pass, gone, remove } = await bench(t, (h) =>
     h.programs.set('app', {
@@ -324,7 +325,7 @@ for (const [when, atMs] of [
   ['its sandbox is made', 5],
   ['it waits for its next attempt', 4000],
 ] as const)
-  test(`a Pod that is deleted while ${when} ends`, async (t) => {
+  test(`a Pod that is deleted while ${when} is removed completely`, async (t) => {
     const { create, pass, gone, remove, host } = await bench(t, (h) => {
       h.programs.set('app', { runMs: 50, exitCode: 1 });
       h.latency.pull = 300;
@@ -337,7 +338,7 @@ for (const [when, atMs] of [
     t.deepEqual([host.containers.size, host.sandboxes.size], [0, 0]);
   });
 
-test('a Pod that is deleted while a container is made again ends', async (t) => {
+test('a Pod that is deleted while its container is being recreated is removed completely', async (t) => {
   const { create, pass, gone, remove, host, running } = await bench(t, (h) => {
     h.programs.set('app', { runMs: 1000, exitCode: 1 });
     h.latency.pull = 500;
@@ -353,7 +354,7 @@ test('a Pod that is deleted while a container is made again ends', async (t) => 
   t.is(host.containers.size, 0);
 });
 
-test('images: ErrImagePull, then ImagePullBackOff, and the Pod starts once the image is there', async (t) => {
+test('a failing image pull reports ErrImagePull, then ImagePullBackOff, and the Pod starts once the pull succeeds', async (t) => {
   const { create, pass, pod, host } = await bench(t, (h) => h.programs.set('app', { pull: 'fails' }));
   await create({ containers: [app()] });
   await pass(1000);
@@ -370,7 +371,7 @@ for (const [image, reason, message] of [
   ['a/b:v1:x', 'InvalidImageName', /^Failed to apply .* "a\/b:v1:x": invalid reference format$/],
   ['app', 'ErrImageNeverPull', /^Container image "app" is not present with pull policy of Never$/],
 ] as const) {
-  test(`an image ${image} that is never pulled waits as ${reason}`, async (t) => {
+  test(`a container with the image ${image} and imagePullPolicy Never waits with the reason ${reason}`, async (t) => {
     const { create, pass, pod, reasons } = await bench(t, (host) => host.programs.set('app', { pull: 'fails' }));
     await create({ containers: [{ ...app({ image }), imagePullPolicy: 'Never' }] });
     await pass(1000);
@@ -383,7 +384,7 @@ for (const [image, reason, message] of [
   });
 }
 
-test('a Pod past its activeDeadlineSeconds is ended and Failed, also by a node that was away', async (t) => {
+test('a Pod past its activeDeadlineSeconds is stopped and Failed, even if the node was down at the deadline', async (t) => {
   const { create, pass, pod, reasons, running, crash, boot } = await bench(t);
   await create({ activeDeadlineSeconds: 60, terminationGracePeriodSeconds: 1, containers: [app()] }, 'here');
   await create({ activeDeadlineSeconds: 5, terminationGracePeriodSeconds: 1, containers: [app()] });
@@ -408,7 +409,7 @@ test('a Pod past its activeDeadlineSeconds is ended and Failed, also by a node t
   for (const name of ['p', 'here']) t.like((await pod(name)).status, { phase: 'Failed', reason: 'DeadlineExceeded' });
 });
 
-test('a Pod is ready when its readiness gates say so, too', async (t) => {
+test('a Pod is Ready only when its readiness gates are True as well', async (t) => {
   const { create, pass, pod, run, admin } = await bench(t);
   await create({ readinessGates: [{ conditionType: 'example.com/lb' }], containers: [app()] });
   await pass(2000);
@@ -432,7 +433,7 @@ test('a Pod is ready when its readiness gates say so, too', async (t) => {
   t.is(ready(await pod())?.status, 'True');
 });
 
-test('a command that cannot start says so, and a later attempt may', async (t) => {
+test('a command that cannot start reports RunContainerError, and a later attempt can succeed', async (t) => {
   const { create, pass, pod, host } = await bench(t, (h) =>
     h.programs.set('app', { startFails: 'exec: "nope": not found' }),
   );
@@ -446,7 +447,7 @@ test('a command that cannot start says so, and a later attempt may', async (t) =
   t.is(condition(await pod(), 'Ready'), 'True');
 });
 
-test('a node killed with -9 adopts: same container, same restart count, and nothing is removed', async (t) => {
+test('a node restarted after kill -9 adopts its containers with the same restart count and removes nothing', async (t) => {
   const { create, pass, pod, crash, boot, host, running } = await bench(t, (h) =>
     h.programs.set('app', { runMs: 1000, exitCode: 1 }),
   );
@@ -467,7 +468,7 @@ test('a node killed with -9 adopts: same container, same restart count, and noth
   t.is(host.removed.length, removed);
 });
 
-test('a Pod stays ready while its node starts anew, until a probe fails; its start-up is not probed again', async (t) => {
+test('a Pod stays Ready across a node restart until a probe fails, and its startup probe is not repeated', async (t) => {
   const b = await bench(t, (host) => (host.latency.probe = 500));
   const probe = { httpGet: { port: 80 }, periodSeconds: 1 };
   await b.create({ containers: [app({ readinessProbe: probe, startupProbe: { exec: { command: ['started'] } } })] });
@@ -484,7 +485,7 @@ test('a Pod stays ready while its node starts anew, until a probe fails; its sta
   t.like(first(await b.pod()), { ready: false, started: true, restartCount: 0 });
 });
 
-test('a Pod that cannot be connected when its node is back is connected later', async (t) => {
+test('a Pod whose network setup fails after a node restart is connected on a later retry', async (t) => {
   const { create, pass, pod, crash, boot, dataplane } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -501,7 +502,7 @@ test('a Pod that cannot be connected when its node is back is connected later', 
   t.is(dataplane.pods.get(uid)?.ip, '10.244.1.2');
 });
 
-test('what ended while the node was away is seen when it is back', async (t) => {
+test('a container that exited while the node was down is restarted, with its exit code in lastState', async (t) => {
   const { create, pass, pod, crash, boot, host, running } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -513,7 +514,7 @@ test('what ended while the node was away is seen when it is back', async (t) => 
   t.like(first(await pod()), { restartCount: 1, lastState: { terminated: { exitCode: 9 } }, ready: true });
 });
 
-test('what the last attempt said outlives a node that dies before the next one has started', async (t) => {
+test("a container's lastState survives a node crash that happens before the next attempt has started", async (t) => {
   let starts = 0;
   const b = await bench(
     t,
@@ -540,7 +541,7 @@ test('what the last attempt said outlives a node that dies before the next one h
   t.true(b.host.containers.has(seen?.lastState?.terminated?.containerID?.split('://')[1] ?? ''));
 });
 
-test('a lost sandbox is made again, with all containers, counting on', async (t) => {
+test('a lost sandbox is recreated with all its containers, and restartCount keeps counting', async (t) => {
   const { create, pass, pod, host, reasons } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -550,7 +551,7 @@ test('a lost sandbox is made again, with all containers, counting on', async (t)
   t.is(condition(seen, 'Ready'), 'True');
   t.is(first(seen)?.restartCount, 1);
   t.true((await reasons()).includes('SandboxChanged'));
-  // What ended stays for its log, until the next one is lost.
+  // The exited container is kept for its log until the next sandbox is lost.
   const last = (): (string | undefined)[] => [...host.containers.values()].map(({ state }) => state.state);
   t.deepEqual(last(), ['exited', 'running']);
   const { containerID = '' } = first(seen)?.lastState?.terminated ?? {};
@@ -561,7 +562,7 @@ test('a lost sandbox is made again, with all containers, counting on', async (t)
   t.is(host.sandboxes.size, 2);
 });
 
-test('a Pod that the engine has twice, as after a visit of an older program, goes on once', async (t) => {
+test('a Pod that runs twice in the engine, as an older release can leave it, keeps only its newer instance', async (t) => {
   const { create, pass, pod, host, crash, boot, running } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -580,7 +581,7 @@ test('a Pod that the engine has twice, as after a visit of an older program, goe
   t.like(first(await pod()), { restartCount: 0, ready: true });
 });
 
-test('an engine that lost all it had: what is to run begins anew and counts on, what was to run once does not', async (t) => {
+test('after the engine loses all its state, restartable containers start again with a higher restartCount and run-once ones do not', async (t) => {
   const { create, pass, pod, host, crash, boot, running } = await bench(t, (h) => {
     h.programs.set('short', { runMs: 100 });
     h.programs.set('init', { runMs: 10 });
@@ -609,7 +610,7 @@ test('an engine that lost all it had: what is to run begins anew and counts on, 
   t.false([...host.containers.values()].some(({ state }) => state.name === 'i'));
 });
 
-test('a Pod that never restarts is not run again in a new sandbox', async (t) => {
+test('a Pod with restartPolicy Never fails when its sandbox is lost and is not run again', async (t) => {
   const { create, pass, pod, host, running } = await bench(t);
   await create({ restartPolicy: 'Never', containers: [app()] });
   await pass(2000);
@@ -619,7 +620,7 @@ test('a Pod that never restarts is not run again in a new sandbox', async (t) =>
   t.is(running().length, 0);
 });
 
-test('removal needs proof: without a confirmed list nothing is removed; with one, what no Pod explains goes', async (t) => {
+test('the kubelet removes containers of deleted Pods only after it has a Pod list confirmed by a quorum', async (t) => {
   const { create, pass, crash, boot, host, registry, remove, running, gone } = await bench(t);
   await create({ containers: [app()] });
   await create({ containers: [app()] }, 'q');
@@ -650,7 +651,7 @@ test('removal needs proof: without a confirmed list nothing is removed; with one
   t.is(host.sandboxes.size, 1);
 });
 
-test('after a restart no address of a sandbox that still runs is given out', async (t) => {
+test('a restarted kubelet does not assign the IP address of a still running sandbox to a new Pod', async (t) => {
   const { create, pass, crash, boot, pod } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -661,7 +662,7 @@ test('after a restart no address of a sandbox that still runs is given out', asy
   t.not((await pod('a')).status?.podIP, (await pod()).status?.podIP);
 });
 
-test('an engine that is away costs the node its readiness and no Pod its life', async (t) => {
+test('an engine outage makes the Node not Ready but restarts no container', async (t) => {
   const { create, pass, pod, host, admin, run, running } = await bench(t);
   const probe = { exec: { command: ['pg_isready'] }, periodSeconds: 1 };
   await create({ containers: [app({ livenessProbe: probe, readinessProbe: probe })] });
@@ -683,12 +684,12 @@ test('an engine that is away costs the node its readiness and no Pod its life', 
   t.is(condition(await pod(), 'Ready'), 'True');
 });
 
-test('a container that ended before its engine was away for long runs soon after that is back', async (t) => {
+test('a container that exited just before a long engine outage restarts soon after the engine is back', async (t) => {
   const { create, pass, pod, host, running } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
   endContainer(host, running()[0] ?? '', 1);
-  // It is being made again.
+  // The kubelet is now recreating the container.
   await pass(30);
   host.down = true;
   await pass(1_200_000);
@@ -698,8 +699,9 @@ test('a container that ended before its engine was away for long runs soon after
   t.like(first(await pod()), { ready: true, restartCount: 1 });
 });
 
-test('a list of the engine that was begun before a container ran does not count against it', async (t) => {
-  // Lists show the moment they were begun and take two seconds: looks overlap with starts all the time.
+test('a stale engine listing that began before a container started does not cause that container to be restarted', async (t) => {
+  // Each listing shows the state at its start and takes two seconds, so that listings constantly overlap with container
+  // starts.
   const slowLists = (runtime: ContainerEngine, clock: NodeClock): ContainerEngine => {
     const late = async <T>(list: Promise<T>): Promise<T> => {
       const seen = structuredClone(await list);
@@ -727,7 +729,7 @@ test('a list of the engine that was begun before a container ran does not count 
   t.is(b.host.sandboxes.size, 4, 'no sandbox was made twice');
 });
 
-test('an agent registers without a label that is for administrators, and says how to set it', async (t) => {
+test('an agent registers its Node without a label reserved for administrators, and reports the command that sets it', async (t) => {
   const { admin, run, crash, boot, pass, settings } = await bench(t);
   crash();
   settings.labels = { 'node-role.kubernetes.io/db': '', team: 'shop' };

@@ -18,7 +18,8 @@ for (const [wallMs, pauseMs, why] of [
 ] as const)
   test(`nodes of one machine renew their leases together: ${why}`, (t) => {
     t.is(pauseOf({ leaseRenewMs, isOneOfMany: true }, wallMs), pauseMs);
-    // Thousands of machines at once would hold up other writes.
+    // Nodes on separate machines do not align their renewals, because thousands of renewals at once would delay other
+    // writes.
     t.is(pauseOf({ leaseRenewMs }, wallMs), leaseRenewMs);
   });
 
@@ -46,7 +47,7 @@ for (const [what, resource, hangsMax] of [
     t.true(node.clock.wallMs() - Date.parse(spec?.renewTime ?? '') <= leaseRenewMs);
   });
 
-test('a node with a replicated volume promises the short grace time and renews twice as often, until it announces its stop', async (t) => {
+test('a node with a replicated volume uses a 20 s Lease and renews it twice as often, until it announces its shutdown', async (t) => {
   const l = await csiLab(t, REPLICATED);
   const lease = async () => (await l.run(l.admin.get<Lease>(LEASES, 'n1', { namespace: 'kube-node-lease' }))).spec;
   await l.addVolume('other', l.slow);

@@ -1,11 +1,11 @@
-/** How containers begin and end, in which order, and that every deletion comes to its end. */
+/** Tests of how and in which order containers start and stop, and that every Pod deletion completes. */
 import test from 'ava';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
-test("a container is asked to end with its image's signal, or its Pod's", async (t) => {
+test('a container is stopped with the stopSignal of its spec, else that of its image, else SIGTERM', async (t) => {
   const { create, pass, remove, host } = await bench(t, (h) => h.programs.set('app', { stopSignal: 'SIGQUIT' }));
   const lifecycle = { stopSignal: 'SIGUSR1' };
   await create({ containers: [app(), app({ name: 'own', lifecycle }), app({ name: 'plain', image: 'plain' })] });
@@ -15,7 +15,7 @@ test("a container is asked to end with its image's signal, or its Pod's", async 
   t.deepEqual(host.signals.toSorted(), ['SIGQUIT c', 'SIGTERM plain', 'SIGUSR1 own']);
 });
 
-test('sidecars end after the others, the last one first, and all within the grace', async (t) => {
+test('sidecars are stopped after the main containers, in reverse order, within the grace period', async (t) => {
   const { create, pass, remove, host, gone } = await bench(t, (h) => {
     h.programs.set('app', { termMs: 3000 });
     h.programs.set('side', { termMs: 1000 });
@@ -33,7 +33,7 @@ test('sidecars end after the others, the last one first, and all within the grac
   t.true(await gone());
 });
 
-test('a container that does not end uses up the grace; its sidecar is asked all the same', async (t) => {
+test('a sidecar still gets SIGTERM when the main container uses up the whole grace period', async (t) => {
   const { create, pass, remove, host, gone } = await bench(t, (h) => h.programs.set('app', { termMs: 'never' }));
   const initContainers = [app({ name: 'side', image: 'side', restartPolicy: 'Always' })];
   await create({ terminationGracePeriodSeconds: 5, initContainers, containers: [app()] });
@@ -45,7 +45,7 @@ test('a container that does not end uses up the grace; its sidecar is asked all 
   t.true(await gone());
 });
 
-test('a second delete with less grace shortens the first, during preStop too', async (t) => {
+test('a second delete with a shorter grace period shortens the first, even during a preStop hook', async (t) => {
   const { create, pass, remove, gone } = await bench(t, (h) => h.programs.set('app', { termMs: 'never' }));
   const hanging = app({ name: 'hook', lifecycle: { preStop: { sleep: { seconds: 300 } } } });
   await create({ terminationGracePeriodSeconds: 600, containers: [app(), hanging] });
@@ -58,7 +58,7 @@ test('a second delete with less grace shortens the first, during preStop too', a
   t.true(await gone());
 });
 
-test('a restart of the node gives a Pod that is ending no more time; one that was deleted meanwhile has all of its own', async (t) => {
+test("a node restart does not extend a terminating Pod's grace period, but a Pod deleted while the node was down gets all of it", async (t) => {
   const { create, pass, remove, gone, crash, boot } = await bench(t, (h) => h.programs.set('app', { termMs: 'never' }));
   for (const name of ['told', 'untold']) await create({ terminationGracePeriodSeconds: 60, containers: [app()] }, name);
   await pass(2000);
@@ -78,7 +78,7 @@ test('a restart of the node gives a Pod that is ending no more time; one that wa
   t.true(await gone('untold'));
 });
 
-test('a Pod that ends is ready while its probe says so, and is not asked whether it lives', async (t) => {
+test('a terminating Pod keeps its readiness probe but not its liveness probe', async (t) => {
   let healthy = true;
   const exec = () => ({ exitCode: healthy ? 0 : 1 });
   const { create, pass, remove, pod, host, reasons } = await bench(t, (h) =>
@@ -101,7 +101,7 @@ test('a Pod that ends is ready while its probe says so, and is not asked whether
   t.is((await reasons()).filter((reason) => reason === 'Killing').length, 1);
 });
 
-test("a probe's own grace counts when it is the probe that ends the container", async (t) => {
+test("a liveness probe's own terminationGracePeriodSeconds applies when that probe kills the container", async (t) => {
   let healthy = true;
   const exec = () => ({ exitCode: healthy ? 0 : 1 });
   const { create, pass, pod } = await bench(t, (h) => h.programs.set('app', { termMs: 'never', exec }));
@@ -139,7 +139,7 @@ test('an exec probe whose output and exit both fail is reported, and leaves no u
   t.true((await told()).includes('Unhealthy: Readiness probe errored and resulted in unknown state: no such program'));
 });
 
-test('a probe of a port that there is not is told, and ends nobody', async (t) => {
+test('a liveness probe with an unknown port name reports an Event and does not restart the container', async (t) => {
   const { create, pass, pod, told } = await bench(t);
   await create({ containers: [app({ livenessProbe: { httpGet: { port: 'http' }, periodSeconds: 1 } })] });
   await pass(10_000);
@@ -151,7 +151,7 @@ test('a probe of a port that there is not is told, and ends nobody', async (t) =
   );
 });
 
-test('a gRPC probe is asked like any other', async (t) => {
+test("a gRPC readiness probe sets the container's readiness", async (t) => {
   let status = 500;
   const { create, pass, pod } = await bench(t, (h) => h.programs.set('app', { probe: () => status }));
   await create({ containers: [app({ readinessProbe: { grpc: { port: 9000 }, periodSeconds: 1 } })] });
@@ -162,7 +162,7 @@ test('a gRPC probe is asked like any other', async (t) => {
   t.true(first(await pod())?.ready);
 });
 
-test('postStart runs before later containers start; one that fails ends its container', async (t) => {
+test('a postStart hook runs before later containers start, and a failing hook kills its container', async (t) => {
   const ran: string[] = [];
   let exitCode = 0;
   const { create, pass, pod, told, host } = await bench(t, (h) =>
@@ -198,7 +198,7 @@ for (const [restartPolicy, phase] of [
   ['Never', 'Failed'],
   ['OnFailure', 'Running'],
 ] as const)
-  test(`a command that does not exist is an end with exit code 128: ${restartPolicy}`, async (t) => {
+  test(`a command that does not exist terminates with StartError and exit code 128 under restartPolicy ${restartPolicy}`, async (t) => {
     const { create, pass, pod } = await bench(t, (h) =>
       h.programs.set('app', { startFails: 'exec: "nope": not found' }),
     );
@@ -212,7 +212,7 @@ for (const [restartPolicy, phase] of [
     t.is(restartCount, phase === 'Failed' ? 0 : 1, 'each try counts, so that a Job can give up');
   });
 
-test('a container that somebody removes is started anew, and its Pod can be deleted', async (t) => {
+test('a container that is removed from the engine externally is restarted, and its Pod can still be deleted', async (t) => {
   const { create, pass, pod, host, running, remove, gone } = await bench(t, (h) =>
     h.programs.set('init', { runMs: 10 }),
   );
@@ -220,7 +220,8 @@ test('a container that somebody removes is started anew, and its Pod can be dele
   await pass(3000);
   const [id = ''] = running();
   const container = host.containers.get(id);
-  // As an engine shows it while it is on its way out; then it is gone, without a word.
+  // The engine shows a container as unknown while it is being removed; afterwards the container disappears without an
+  // event.
   if (container) container.state = { ...container.state, state: 'unknown' };
   await pass(11_000);
   host.containers.delete(id);
@@ -232,7 +233,7 @@ test('a container that somebody removes is started anew, and its Pod can be dele
   t.true(await gone());
 });
 
-test('who tidies up the engine does not make a Pod run again that never restarts', async (t) => {
+test('pruning exited containers from the engine does not rerun a container of a Pod with restartPolicy Never', async (t) => {
   const { create, pass, pod, host, crash, boot } = await bench(t, (h) => h.programs.set('once', { runMs: 10 }));
   await create({ restartPolicy: 'Never', containers: [app({ name: 'once', image: 'once' }), app()] });
   await pass(3000);
@@ -260,7 +261,7 @@ test('a Pod that is deleted, or past its deadline, does not wait for an image th
   t.is(host.containers.size, 0);
 });
 
-test('who tidies up the engine makes no init container run again, and it stays done in the status', async (t) => {
+test('pruning exited containers from the engine does not rerun an init container, which stays completed in the status', async (t) => {
   const { create, pass, pod, host, crash, boot } = await bench(t, (h) => {
     h.programs.set('quick', { runMs: 10 });
     h.programs.set('slow', { runMs: 20_000 });
@@ -285,7 +286,7 @@ test('who tidies up the engine makes no init container run again, and it stays d
   t.false([...host.containers.values()].some(({ state }) => state.name === 'first'));
 });
 
-test('a sandbox that somebody removed while the node was away: what was left in it ends, and no container runs twice', async (t) => {
+test('when a sandbox was removed while the node was down, its leftover containers are stopped and none runs twice', async (t) => {
   const { create, pass, remove, host, running, crash, boot } = await bench(t);
   await create({ containers: [app()] });
   await create({ containers: [app()] }, 'deleted');
@@ -306,7 +307,7 @@ test('a sandbox that somebody removed while the node was away: what was left in 
   t.is(running().length, 1);
 });
 
-test('a sidecar that went while the node was away is started anew', async (t) => {
+test('a sidecar that was removed while the node was down is started again', async (t) => {
   const { create, pass, host, running, crash, boot } = await bench(t);
   await create({ initContainers: [app({ name: 'side', restartPolicy: 'Always' })], containers: [app()] });
   await pass(3000);
@@ -317,7 +318,7 @@ test('a sidecar that went while the node was away is started anew', async (t) =>
   t.deepEqual(new Set(running().map((id) => host.containers.get(id)?.state.name)), new Set(['c', 'side']));
 });
 
-test('a Pod of which somebody else says that it is over is ended', async (t) => {
+test('a Pod whose phase is set to Failed by another client has its containers stopped', async (t) => {
   const { admin, run, create, pass, pod, host } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
@@ -330,7 +331,7 @@ test('a Pod of which somebody else says that it is over is ended', async (t) => 
   t.like(first(await pod())?.state, { terminated: { exitCode: 143 } });
 });
 
-test('who is deleted by force has no time left, however much he was given before', async (t) => {
+test("a force delete kills a terminating Pod's containers without waiting for the earlier grace period", async (t) => {
   const { create, pass, remove, running } = await bench(t, (h) => h.programs.set('app', { termMs: 'never' }));
   await create({ terminationGracePeriodSeconds: 3600, containers: [app()] });
   await pass(2000);
@@ -342,7 +343,7 @@ test('who is deleted by force has no time left, however much he was given before
   t.is(running().length, 0);
 });
 
-test('an engine that is away when a container is to end: it is asked later, and has all of its grace then', async (t) => {
+test('a container that cannot be stopped during an engine outage gets SIGTERM and its full grace period afterwards', async (t) => {
   const { create, pass, host, remove, gone } = await bench(t, (h) => h.programs.set('app', { termMs: 4000 }));
   await create({ terminationGracePeriodSeconds: 5, containers: [app()] });
   await pass(2000);
@@ -355,7 +356,7 @@ test('an engine that is away when a container is to end: it is asked later, and 
   t.deepEqual(host.signals, ['SIGTERM c']);
 });
 
-test('an engine that is away when a container is to be killed is told again', async (t) => {
+test('a SIGKILL that fails during an engine outage is retried', async (t) => {
   const { create, pass, host, remove, gone } = await bench(t, (h) => h.programs.set('app', { termMs: 'never' }));
   await create({ terminationGracePeriodSeconds: 2, containers: [app()] });
   await pass(2000);
@@ -368,7 +369,7 @@ test('an engine that is away when a container is to be killed is told again', as
   t.true(await gone());
 });
 
-test('the network of a finished Pod stays for what its program sent last', async (t) => {
+test('a finished Pod keeps its network briefly, so that its last packets are delivered', async (t) => {
   const { create, pass, host, dataplane } = await bench(t, (h) => h.programs.set('app', { runMs: 1000 }));
   await create({ restartPolicy: 'Never', containers: [app()] });
   const hasEnded = (): boolean => [...host.containers.values()].some(({ state }) => state.state === 'exited');
@@ -379,7 +380,7 @@ test('the network of a finished Pod stays for what its program sent last', async
   t.is(dataplane.pods.size, 0);
 });
 
-test('an engine that cannot end the sandbox of a finished Pod is asked again', async (t) => {
+test('the kubelet retries with back-off when the engine cannot stop the sandbox of a finished Pod', async (t) => {
   let isAway = true;
   let asked = 0;
   const wrap = (runtime: ContainerEngine): ContainerEngine => ({
@@ -402,7 +403,7 @@ test('an engine that cannot end the sandbox of a finished Pod is asked again', a
   t.deepEqual(states(), ['notReady']);
 });
 
-test('a sandbox that ended, but whose engine did not answer, gives its address back', async (t) => {
+test("a sandbox's IP address is released when the sandbox stopped but the engine's response timed out", async (t) => {
   let isSilent = true;
   const wrap = (runtime: ContainerEngine): ContainerEngine => ({
     ...runtime,
@@ -411,7 +412,7 @@ test('a sandbox that ended, but whose engine did not answer, gives its address b
       if (isSilent) throw new Fault('RUNTIME_UNAVAILABLE', 'no answer came in time', 'later');
     },
   });
-  // With room for one Pod.
+  // This Pod CIDR has an address for only one Pod.
   const { create, pass, pod } = await bench(t, (h) => h.programs.set('job', { runMs: 10 }), '10.244.1.0/30', wrap);
   await create({ restartPolicy: 'Never', containers: [app({ image: 'job' })] });
   await pass(5000);
@@ -421,7 +422,7 @@ test('a sandbox that ended, but whose engine did not answer, gives its address b
   t.is((await pod('next')).status?.phase, 'Running');
 });
 
-test('an evicted Pod leaves nothing on the disk, also when the engine was away', async (t) => {
+test("an evicted Pod's emptyDirs and sandbox are removed, even after an engine outage", async (t) => {
   let isAway = true;
   const away = () => Promise.reject(new Fault('RUNTIME_UNAVAILABLE', 'no engine answers', 'later'));
   const wrap = (runtime: ContainerEngine): ContainerEngine => ({
@@ -441,7 +442,7 @@ test('an evicted Pod leaves nothing on the disk, also when the engine was away',
   t.deepEqual([...host.emptyDirs.keys(), ...host.sandboxes.keys()], []);
 });
 
-test('a Pod that its node has ended runs no more when that node starts again, whatever its restart policy', async (t) => {
+test('a Pod that the kubelet has failed does not run again after a node restart, whatever its restart policy', async (t) => {
   const b = await bench(t);
   await b.create({ activeDeadlineSeconds: 2, containers: [app()] });
   await b.pass(10_000);
@@ -456,7 +457,7 @@ test('a Pod that its node has ended runs no more when that node starts again, wh
   t.deepEqual(b.running(), []);
 });
 
-test('a finished Pod whose volumes are slow at a restart of the node has no network afterwards', async (t) => {
+test('a finished Pod has no network after a node restart, even if its volumes are slow to respond', async (t) => {
   let isLater = false;
   const wrap = (runtime: ContainerEngine, clock: NodeClock): ContainerEngine => ({
     ...runtime,
@@ -486,7 +487,7 @@ test('a finished Pod whose volumes are slow at a restart of the node has no netw
   );
 });
 
-test('restart rules of a container win over the policy of its Pod', async (t) => {
+test("a container's restartPolicyRules override the restart policy of its Pod", async (t) => {
   const { create, pass, pod, host } = await bench(t, (h) => h.programs.set('app', { runMs: 100, exitCode: 42 }));
   const exitCodes = { operator: 'In', values: [42] };
   const rules = { restartPolicy: 'Never', restartPolicyRules: [{ action: 'Restart', exitCodes }] };
@@ -498,14 +499,14 @@ test('restart rules of a container win over the policy of its Pod', async (t) =>
   t.is((await pod()).status?.phase, 'Failed');
 });
 
-test('a Pod whose only container never restarts is over with it, whatever the policy of the Pod', async (t) => {
+test('a Pod with restartPolicy Always succeeds when its only container has restartPolicy Never and completes', async (t) => {
   const { create, pass, pod } = await bench(t, (h) => h.programs.set('app', { runMs: 100 }));
   await create({ restartPolicy: 'Always', containers: [app({ restartPolicy: 'Never' })] });
   await pass(3000);
   t.like((await pod()).status, { phase: 'Succeeded' });
 });
 
-test('last words are told with the end', async (t) => {
+test("a container's termination message is reported in its terminated state", async (t) => {
   const { create, pass, pod } = await bench(t, (h) => h.programs.set('app', { runMs: 100, lastWords: 'no space' }));
   await create({ restartPolicy: 'Never', containers: [app()] });
   await pass(2000);

@@ -1,4 +1,4 @@
-/** Fields of a Pod that its kubelet has to heed, each as Kubernetes does: on the simulated engine, in virtual time. */
+/** Tests that the kubelet honours each Pod field as Kubernetes does, on the simulated engine in virtual time. */
 import type { RegistryCredentials, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import test from 'ava';
@@ -47,7 +47,7 @@ for (const [user, context, why] of [
   ['1000:1000', {}, undefined],
   ['redis', { runAsUser: 999 }, undefined],
 ] as [string, SecurityContext, RegExp | undefined][]) {
-  test(`runAsNonRoot, an image of user '${user}' and ${JSON.stringify(context)}: ${why ? 'refused' : 'runs'}`, async (t) => {
+  test(`a container with runAsNonRoot, image user '${user}' and securityContext ${JSON.stringify(context)}: ${why ? 'refused' : 'runs'}`, async (t) => {
     const b = await bench(t, (host) => host.programs.set('app', { user }));
     await b.create({ securityContext: { runAsNonRoot: true }, containers: [app({ securityContext: context })] });
     await b.pass(2000);
@@ -60,14 +60,14 @@ for (const [user, context, why] of [
   });
 }
 
-test('a group alone goes with the user of the image', async (t) => {
+test("runAsGroup without runAsUser is combined with the image's user", async (t) => {
   const b = await bench(t, (host) => host.programs.set('app', { user: 'redis:redis' }));
   await b.create({ containers: [app({ securityContext: { runAsGroup: 7 } })] });
   await b.pass(2000);
   t.deepEqual(specOf(b)?.user, { name: 'redis', gid: 7 });
 });
 
-test('a Pod that wants what no runtime here can does not start, and an Event says why', async (t) => {
+test('a Pod that uses an unsupported field does not start, and an Event names the field', async (t) => {
   const b = await bench(t);
   await b.create({ containers: [app({ lifecycle: { postStart: { tcpSocket: { port: 80 } } } })] });
   await b.pass(3000);
@@ -77,7 +77,7 @@ test('a Pod that wants what no runtime here can does not start, and an Event say
   t.regex(told ?? '', /spec\.containers\[0\]\.lifecycle\.postStart\.tcpSocket: /);
 });
 
-test('what a node gives its containers: a number of processes, and a profile to those that name none', async (t) => {
+test("the node's process limit applies to all containers, and its default seccomp profile to those that name none", async (t) => {
   const b = await bench(t);
   b.crash();
   b.settings = { containers: { processesMax: 500, seccompDefault: 'Unconfined' } };
@@ -89,14 +89,14 @@ test('what a node gives its containers: a number of processes, and a profile to 
   t.deepEqual(specs.toSorted(), ['500 RuntimeDefault', '500 Unconfined']);
 });
 
-test('users of its own are for the engine to make', async (t) => {
+test('hostUsers: false requests a user namespace from the engine', async (t) => {
   const b = await bench(t);
   await b.create({ hostUsers: false, containers: [app()] });
   await b.pass(2000);
   t.true(b.host.sandboxSpecs[0]?.userNamespace);
 });
 
-test('a sysctl that is not safe: the Pod is rejected', async (t) => {
+test('a Pod with an unsafe sysctl is rejected with SysctlForbidden', async (t) => {
   const b = await bench(t);
   await b.create({
     securityContext: { sysctls: [{ name: 'vm.swappiness', value: '1' }] },
@@ -110,7 +110,7 @@ test('a sysctl that is not safe: the Pod is rejected', async (t) => {
   t.is(b.host.containers.size, 0);
 });
 
-test('rejected Pods keep no address', async (t) => {
+test("Pods rejected by the kubelet do not use up the node's IP addresses", async (t) => {
   const b = await bench(t, undefined, '10.244.1.0/29');
   const securityContext = { sysctls: [{ name: 'vm.swappiness', value: '1' }] };
   for (let i = 0; i < 8; i += 1) await b.create({ securityContext, containers: [app()] }, `rejected-${i}`);
@@ -120,7 +120,7 @@ test('rejected Pods keep no address', async (t) => {
   t.is((await b.pod('good')).status?.phase, 'Running');
 });
 
-test('what every Pod may say, and what asks for nothing, is no reason to refuse', async (t) => {
+test('a Pod with default-valued fields, a safe sysctl and SELinux options is admitted and runs', async (t) => {
   const b = await bench(t);
   await b.create({
     hostUsers: true,
@@ -135,12 +135,12 @@ test('what every Pod may say, and what asks for nothing, is no reason to refuse'
   });
   await b.pass(2000);
   t.is(b.running().length, 1);
-  // The engine heeds it, or has no SELinux.
+  // The SELinux options are passed to the engine, which either applies them or has no SELinux.
   t.deepEqual([b.host.sandboxSpecs[0]?.seLinux, specOf(b)?.seLinux], [{ level: 's0:c0,c1' }, { type: 't' }]);
   t.deepEqual(b.host.sandboxSpecs[0]?.sysctls, { 'net.ipv4.tcp_syncookies': '1' });
 });
 
-test("a RuntimeClass's handler is the runtime's; one that is gone stops the Pod", async (t) => {
+test("a RuntimeClass's handler is passed to the engine, and a Pod with a missing RuntimeClass is rejected", async (t) => {
   const b = await bench(t);
   const classes = { group: 'node.k8s.io', version: 'v1', resource: 'runtimeclasses' };
   const gvisor = { apiVersion: 'node.k8s.io/v1', kind: 'RuntimeClass', metadata: { name: 'gvisor' }, handler: 'runsc' };
@@ -153,7 +153,7 @@ test("a RuntimeClass's handler is the runtime's; one that is gone stops the Pod"
   t.is(b.host.sandboxSpecs[0]?.runtimeHandler, 'runsc');
 });
 
-test('who goes first when memory runs out: BestEffort, then who asked for less, Guaranteed last', async (t) => {
+test('the OOM score is highest for BestEffort Pods, then for smaller memory requests, and lowest for Guaranteed Pods', async (t) => {
   const b = await bench(t);
   const sized = (name: string, requests: Record<string, string>, limits = {}): ReturnType<typeof app> =>
     app({ name, resources: { requests, limits } });
@@ -169,7 +169,7 @@ test('who goes first when memory runs out: BestEffort, then who asked for less, 
   );
 });
 
-test('a container without a limit of its own has that of its Pod', async (t) => {
+test('a container without its own resource limit inherits the Pod-level limit', async (t) => {
   const b = await bench(t);
   const resources = { limits: { cpu: '1', memory: '64Mi' } };
   await b.create({ resources, containers: [app({ resources: { limits: { cpu: '250m' } } })] });
@@ -177,7 +177,7 @@ test('a container without a limit of its own has that of its Pod', async (t) => 
   t.like(specOf(b)?.resources, { cpuMillis: 250, memoryBytes: 64 * 2 ** 20 });
 });
 
-test('names and hosts: subdomain, setHostnameAsFQDN, and what DNS asks where', async (t) => {
+test('hostname, subdomain, setHostnameAsFQDN and dnsConfig are passed to the sandbox', async (t) => {
   const b = await bench(t);
   await b.create({ hostname: 'mq-0', subdomain: 'mq', containers: [app()] }, 'a');
   await b.create({ hostname: 'mq-0', subdomain: 'mq', setHostnameAsFQDN: true, containers: [app()] }, 'b');
@@ -192,7 +192,7 @@ test('names and hosts: subdomain, setHostnameAsFQDN, and what DNS asks where', a
   t.deepEqual(spec('c')?.dns, { nameservers: [], searches: [], options: [], more });
 });
 
-test('with a DNS server in the cluster Pods ask it, unless they say otherwise', async (t) => {
+test("Pods use the cluster's kube-dns Service, unless they have dnsPolicy Default or use the host network", async (t) => {
   const b = await bench(t);
   const services = { group: '', version: 'v1', resource: 'services' };
   const service = {
@@ -217,7 +217,7 @@ test('with a DNS server in the cluster Pods ask it, unless they say otherwise', 
   t.deepEqual([dns('default'), dns('host')], [undefined, undefined]);
 });
 
-test('hostPID, hostIPC and hostPorts are asked for; on the network of the host a port is there already', async (t) => {
+test('hostPID, hostIPC and hostPorts are passed to the sandbox, but a hostNetwork Pod gets no port mappings', async (t) => {
   const b = await bench(t);
   const ports = [{ containerPort: 80, hostPort: 8080 }, { containerPort: 81 }];
   await b.create({ hostPID: true, hostIPC: true, containers: [app({ ports })] }, 'a');
@@ -229,7 +229,7 @@ test('hostPID, hostIPC and hostPorts are asked for; on the network of the host a
   t.is(second?.hostPorts, undefined);
 });
 
-test("an image is pulled with the logins of the Pod's secrets that are for its registry", async (t) => {
+test("an image is pulled with those of the Pod's imagePullSecrets that match its registry", async (t) => {
   const asked: unknown[] = [];
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
@@ -263,7 +263,7 @@ test("an image is pulled with the logins of the Pod's secrets that are for its r
   );
 });
 
-test('a container starts again without a quorum with an image that its Secret has got', async (t) => {
+test('a container with a private image restarts without a quorum if its pull Secret has already pulled that image', async (t) => {
   const refused = new Fault('RUNTIME_IMAGE_PRIVATE', 'it has a login', 'never');
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
@@ -296,7 +296,7 @@ test('a container starts again without a quorum with an image that its Secret ha
   t.is((await b.pod()).status?.phase, 'Running');
 });
 
-test('an image that is here needs no login: Secrets that cannot be read hold up no container', async (t) => {
+test('unreadable pull Secrets do not block a container whose image is already on the node', async (t) => {
   const b = await bench(t);
   const node = b.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
   const isSecret = ({ resource }: { resource: string }): boolean => resource === 'secrets';
@@ -347,7 +347,7 @@ test('volumes from objects are read-only, a subPathExpr is expanded, and limits.
   t.is(spec?.command?.[2], 'cd "$(basename $(DIR))" /data $(DIR)', 'the inner part of a reference is its name');
 });
 
-test('one volume whose source is gone keeps what it had, the others go on, and an Event names it', async (t) => {
+test('a ConfigMap volume whose source is deleted keeps its content, other volumes still update, and an Event names it', async (t) => {
   const b = await bench(t);
   const maps = { group: '', version: 'v1', resource: 'configmaps' };
   const map = (name: string, a: string) => ({
@@ -375,7 +375,7 @@ test('one volume whose source is gone keeps what it had, the others go on, and a
   t.is(b.running().length, 1);
 });
 
-test('a container that writes more than its ephemeral-storage: the Pod is evicted', async (t) => {
+test('a Pod is evicted when a container exceeds its ephemeral-storage limit', async (t) => {
   let written = 0;
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
@@ -408,7 +408,7 @@ test('a container that writes more than its ephemeral-storage: the Pod is evicte
   });
 });
 
-test('an emptyDir that outgrows its sizeLimit: the Pod is evicted', async (t) => {
+test('a Pod is evicted when an emptyDir exceeds its sizeLimit', async (t) => {
   const b = await bench(t, (host) => host.programs.set('app', { termMs: 'never' }));
   const pod = await b.create({ volumes: [{ name: 'data', emptyDir: { sizeLimit: '1Mi' } }], containers: [app()] });
   await b.pass(15_000);
@@ -422,7 +422,7 @@ test('an emptyDir that outgrows its sizeLimit: the Pod is evicted', async (t) =>
   });
 });
 
-test('another image: the container is made anew, whatever its restart policy, also by a node that was away', async (t) => {
+test("changing a container's image recreates the container, whatever the restart policy, even if the node was down", async (t) => {
   const b = await bench(t);
   await b.create({ restartPolicy: 'Never', containers: [app()] });
   await b.pass(2000);
@@ -441,7 +441,7 @@ test('another image: the container is made anew, whatever its restart policy, al
   t.like(first(await b.pod()), { image: 'app:3', restartCount: 2, ready: true });
 });
 
-test('a better image is tried at once, without the back-off of the bad one', async (t) => {
+test('a corrected image is pulled at once, without waiting for the back-off of the failing image', async (t) => {
   const b = await bench(t, (host) => host.programs.set('bad', { pull: 'fails' }));
   await b.create({ containers: [app({ image: 'bad' })] });
   await b.pass(60_000);

@@ -1,4 +1,4 @@
-/** Logins in the many forms in which people write them. */
+/** Tests of registry credentials in the many forms that pull Secrets use. */
 import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { credentialsFor, isForImage } from '#src/kubelet/pull-secrets.ts';
@@ -28,7 +28,8 @@ for (const [key, image, isFor] of [
   ['r.example.com', 'rxexample.com/app', false],
   ['(', '(/app', false],
 ] as [string, string, boolean][])
-  test(`a login for ${key} is ${isFor ? '' : 'not '}for ${image}`, (t) => t.is(isForImage(key, image), isFor));
+  test(`a pull secret entry for ${key} is ${isFor ? '' : 'not '}used for the image ${image}`, (t) =>
+    t.is(isForImage(key, image), isFor));
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
@@ -54,7 +55,7 @@ for (const [title, login, want] of [
     }
   });
 
-test('pull secret: what is no configuration is no login', (t) => {
+test('pull secret: content that is not a Docker config yields no credentials', (t) => {
   for (const content of ['junk', 'null', '[]', '{"auths":null}', '{"auths":7}'])
     for (const key of ['.dockerconfigjson', '.dockercfg'])
       t.deepEqual(credentialsFor('r.example.com/app', [{ metadata: {}, data: { [key]: base64(content) } }]), []);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { sharedCall } from '#src/kubelet/shared-call.ts';
 
-test('who asks while an answer is under way shares the next one, which is begun later; a failure is no end', async (t) => {
+test('sharedCall makes callers that arrive during a call share the next call, and keeps working after a failure', async (t) => {
   let begun = 0;
   const ends: (() => void)[] = [];
   const ask = sharedCall(async () => {

@@ -1,4 +1,7 @@
-/** A machine that goes down ends its Pods by priority (KEP-2000): simulated engine, virtual time. */
+/**
+ * Tests of graceful node shutdown (KEP-2000), which stops Pods in order of priority, on the simulated engine in virtual
+ * time.
+ */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
@@ -27,7 +30,7 @@ async function slowDown(b: Bench, delay: { ms: number }): Promise<void> {
   await b.pass(2000);
 }
 
-test('ordinary Pods end first, critical ones after them, and no others begin', async (t) => {
+test('node shutdown stops ordinary Pods first and critical Pods after them, and starts no new Pods', async (t) => {
   const b = await bench(t, (host) => {
     host.programs.set('slow', { termMs: 5000 });
     host.programs.set('stubborn', { termMs: 'never' });
@@ -57,7 +60,7 @@ test('ordinary Pods end first, critical ones after them, and no others begin', a
   t.is(condition(slow, 'DisruptionTarget'), 'True');
 });
 
-test('Pods are reported as not ready before they get their stop signal, also those that keep running', async (t) => {
+test('node shutdown reports Pods as not ready before sending the stop signal, including Pods that keep running', async (t) => {
   const b = await bench(t);
   const delay = { ms: 0 };
   await slowDown(b, delay);
@@ -74,7 +77,7 @@ test('Pods are reported as not ready before they get their stop signal, also tho
 });
 
 for (const isDeleted of [false, true])
-  test(`the shutdown ends only when a slow API knows that the volume of a ${isDeleted ? 'deleted' : 'running'} Pod is free`, async (t) => {
+  test(`node shutdown waits until a slow API has recorded that the volume of a ${isDeleted ? 'deleted' : 'running'} Pod is no longer in use`, async (t) => {
     const l = await csiLab(t);
     const delay = { ms: 0 };
     await slowDown(l.bench, delay);
@@ -92,7 +95,7 @@ for (const isDeleted of [false, true])
     t.true(isDeleted ? await l.gone('db') : (await l.pod('db')).status?.phase === 'Failed');
   });
 
-test('without an API, and with a driver that hangs, Pods are stopped and the shutdown ends in time', async (t) => {
+test('node shutdown stops Pods and finishes in time even when the API is unreachable and a CSI driver hangs', async (t) => {
   const l = await csiLab(t);
   const delay = { ms: 0 };
   await slowDown(l.bench, delay);

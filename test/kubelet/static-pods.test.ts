@@ -1,4 +1,7 @@
-/** Pods of files on the node, and their mirrors in the API: simulated engine, virtual time. */
+/**
+ * Tests of static Pods, which are defined by files on the node, and of their mirror Pods, on the simulated engine in
+ * virtual time.
+ */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -12,7 +15,7 @@ const file = (image = 'app'): { name: string; object: object } => ({
   object: { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec: { containers: [app({ image })] } },
 });
 
-test('a static Pod runs, and its mirror tells its status; deleting the mirror changes nothing', async (t) => {
+test('a static Pod runs and reports its status in a mirror Pod, and deleting the mirror does not restart it', async (t) => {
   const b = await bench(t);
   b.files = [file()];
   await b.pass(LOOK_MS);
@@ -29,7 +32,7 @@ test('a static Pod runs, and its mirror tells its status; deleting the mirror ch
   t.deepEqual(b.running(), running);
 });
 
-test('without an API it starts all the same, and is seen there later', async (t) => {
+test('a static Pod starts while the API is unavailable, and its mirror Pod is created later', async (t) => {
   const b = await bench(t);
   b.crash();
   b.files = [file()];
@@ -50,7 +53,7 @@ test('without an API it starts all the same, and is seen there later', async (t)
   t.is((await b.pod('web-n1')).status?.phase, 'Running');
 });
 
-test('a restarted node adopts it; another file replaces it; half a file leaves it; without a file it ends', async (t) => {
+test('a static Pod survives a node restart and a half-written file, is replaced when its file changes, and is deleted with its file', async (t) => {
   const b = await bench(t);
   b.files = [file()];
   await b.pass(LOOK_MS);
@@ -72,7 +75,7 @@ test('a restarted node adopts it; another file replaces it; half a file leaves i
   t.true(await b.gone('web-n1'));
 });
 
-test('a Pod of the API with the annotation of a static one is an ordinary one', async (t) => {
+test('a Pod created through the API with the static Pod annotation is treated as an ordinary Pod', async (t) => {
   const b = await bench(t);
   const metadata = { name: 'p', namespace: 'default', annotations: { 'kubernetes.io/config.source': 'file' } };
   const spec = { nodeName: 'n1', containers: [app()] };
@@ -83,7 +86,7 @@ test('a Pod of the API with the annotation of a static one is an ordinary one', 
   t.false(isStatic(pod));
 });
 
-test('one whose namespace is missing runs, and the others are seen in the API all the same', async (t) => {
+test('a static Pod whose namespace is missing runs, and does not block the mirror Pods of others', async (t) => {
   const b = await bench(t);
   const lost = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'lost', namespace: 'none' } };
   b.files = [{ name: 'a.yaml', object: { ...lost, spec: { containers: [app()] } } }, file()];
@@ -92,7 +95,7 @@ test('one whose namespace is missing runs, and the others are seen in the API al
   t.is((await b.pod('web-n1')).status?.phase, 'Running');
 });
 
-test('a changed one has its grace, and the new one begins when the old one has ended', async (t) => {
+test('a changed static Pod gets its grace period, and its replacement starts only after it has stopped', async (t) => {
   const b = await bench(t, (host) => host.programs.set('slow', { termMs: 12_000 }));
   b.files = [file('slow')];
   await b.pass(LOOK_MS);
@@ -106,7 +109,7 @@ test('a changed one has its grace, and the new one begins when the old one has e
   t.like(first(await b.pod('web-n1')), { image: 'newer', ready: true });
 });
 
-test('what ended with its machine begins again with it', async (t) => {
+test('a static Pod terminated by a node shutdown runs again after the reboot', async (t) => {
   const b = await bench(t);
   b.files = [file()];
   await b.pass(LOOK_MS);
@@ -120,7 +123,7 @@ test('what ended with its machine begins again with it', async (t) => {
   t.is(b.running().length, 1);
 });
 
-test('what is no Pod is told with its field', (t) => {
+test('staticPodOf rejects a manifest that is not a valid Pod and names the invalid field', (t) => {
   const said = (object: unknown): string => {
     const made = staticPodOf(object, 'n1');
     return typeof made === 'string' ? made : 'a Pod';

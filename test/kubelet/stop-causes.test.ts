@@ -1,4 +1,7 @@
-/** Why a container or a Pod was stopped decides about restart and phase, also when the node restarts in between. */
+/**
+ * Tests that the reason for stopping a container or Pod determines its restart and phase, even if the node restarts in
+ * between.
+ */
 import test from 'ava';
 import { isSuccess, mayRestart, type RestartPolicy, type StopCause } from '#actors/container/outcome.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
@@ -14,7 +17,7 @@ const rows: [cause: StopCause | undefined, restartsUnder: RestartPolicy[], succe
   ['replacement', POLICIES, true],
 ];
 for (const [stopCause, restartsUnder, succeeds] of rows)
-  test(`exit code 0 with the cause ${stopCause ?? 'none'} restarts under ${restartsUnder.join(', ')}`, (t) => {
+  test(`a container that exits with code 0 and stop cause ${stopCause ?? 'none'} is restarted under the policies ${restartsUnder.join(', ')}`, (t) => {
     t.deepEqual(
       POLICIES.filter((restartPolicy) => mayRestart({ restartPolicy, stopCause }, 0)),
       restartsUnder,
@@ -58,7 +61,7 @@ for (const [when, awayMs] of [
     t.like(first(await b.pod()), { restartCount: 1, image: 'new', ready: true });
   });
 
-  test(`a Pod that the node ends stays Failed with its reason if the node restarts ${when}`, async (t) => {
+  test(`a Pod terminated by a node shutdown stays Failed with its reason if the node restarts ${when}`, async (t) => {
     const b = await bench(t, (h) => h.programs.set('app', { termMs: 10_000, exitCode: 0 }));
     await b.create({ containers: [app()] });
     const owner = { apiVersion: 'apps/v1', kind: 'ReplicaSet', name: 'r', uid: 'u', controller: true };
@@ -76,7 +79,7 @@ for (const [when, awayMs] of [
   });
 }
 
-test('a damaged note of a Pod is ignored, and its container is adopted', async (t) => {
+test("a corrupt Pod state file is ignored, and the Pod's container is adopted", async (t) => {
   const b = await bench(t);
   const { metadata } = await b.create({ containers: [app()] });
   await b.pass(2000);
@@ -94,7 +97,7 @@ test('a damaged note of a Pod is ignored, and its container is adopted', async (
   t.is(b.host.podFolders.size, 0);
 });
 
-test('an init container that fails for good stops the sidecars with their signal', async (t) => {
+test("when an init container fails permanently, the Pod's sidecars get their stop signal and the Pod fails", async (t) => {
   const b = await bench(t, (h) => h.programs.set('bad', { runMs: 100, exitCode: 4 }));
   const initContainers = [app({ name: 'side', restartPolicy: 'Always' }), app({ name: 'i', image: 'bad' })];
   await b.create({ restartPolicy: 'Never', initContainers, containers: [app()] });
@@ -103,7 +106,7 @@ test('an init container that fails for good stops the sidecars with their signal
   t.is((await b.pod()).status?.phase, 'Failed');
 });
 
-test('a Pod without a grace period still gets its stop signal, and two seconds', async (t) => {
+test('a Pod with a grace period of 0 still gets its stop signal and two seconds to exit', async (t) => {
   const b = await bench(t, (h) => h.programs.set('app', { termMs: 1500 }));
   await b.create({ terminationGracePeriodSeconds: 0, containers: [app()] });
   await b.pass(2000);
@@ -112,7 +115,7 @@ test('a Pod without a grace period still gets its stop signal, and two seconds',
   t.deepEqual(b.host.signals, ['SIGTERM c']);
 });
 
-test('a deleted Pod with nothing running has a final phase, whatever it was doing and whenever its node restarts', async (t) => {
+test('a deleted Pod with no running container reaches a terminal phase, whatever its state and whenever its node restarts', async (t) => {
   const programs = {
     app: {},
     clean: { exitCode: 0, termMs: 500 },

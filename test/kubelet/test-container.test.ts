@@ -1,4 +1,4 @@
-/** The container of the self-test beside the Pods of a kubelet, on the simulated engine. */
+/** Tests of the self-test container, which runs alongside a kubelet's Pods, on the simulated engine. */
 import test, { type ExecutionContext } from 'ava';
 import type { TestContainerOutcome } from '#src/kubelet/test-container.ts';
 import { createSimDataplane } from '#src/lab/sim/dataplane.ts';
@@ -17,7 +17,7 @@ const remains = ({ host, dataplane }: Bench): number[] => [
   dataplane.pods.size,
 ];
 
-test('the container outlasts the sweeps of the kubelet, gets an address of its own, and is gone with its outcome', async (t) => {
+test("the self-test container survives the kubelet's cleanup, gets its own IP address, and is removed after reporting its result", async (t) => {
   const b = await benchWith(t, { runMs: 25_000, exitCode: 1, output: 'Connection refused\n' });
   const outcome = start(b);
   await b.create({ containers: [app()] });
@@ -27,13 +27,13 @@ test('the container outlasts the sweeps of the kubelet, gets an address of its o
   t.deepEqual(remains(b), [1, 1, 1]);
 });
 
-test('a container that does not end is removed after 30 s, with an error', async (t) => {
+test('a self-test container that does not exit is removed after 30 s with an error', async (t) => {
   const b = await benchWith(t, {});
   await t.throwsAsync(b.run(start(b)), { message: 'it did not end within 30 s' });
   t.deepEqual(remains(b), [0, 0, 0]);
 });
 
-test('the container of a node that was killed is removed by its next life', async (t) => {
+test('the self-test container of a killed node is removed when the node restarts', async (t) => {
   const b = await benchWith(t, {});
   start(b).catch(() => undefined);
   await b.pass(2000);
@@ -44,7 +44,7 @@ test('the container of a node that was killed is removed by its next life', asyn
   t.deepEqual(remains(b), [0, 0, 0]);
 });
 
-test('taking the node down during the test removes the container', async (t) => {
+test('taking the node down during the self-test removes the self-test container', async (t) => {
   const b = await benchWith(t, {});
   const ended = t.throwsAsync(start(b), { message: 'the node is stopping' });
   await b.pass(2000);

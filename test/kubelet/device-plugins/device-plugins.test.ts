@@ -1,4 +1,4 @@
-/** Plug-ins of devices, over real sockets. */
+/** Tests of device plugins, over real sockets. */
 import test, { type ExecutionContext } from 'ava';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -34,7 +34,7 @@ async function lab(t: ExecutionContext) {
   const folder = join(directory, 'device-plugins');
   const pods: Pod[] = [];
   const nodes: DevicePlugins[] = [];
-  /** A life of the node. */
+  /** Starts a new incarnation of the node's device plugin manager, stopping the previous one. */
   const boot = async (): Promise<DevicePlugins> => {
     nodes.at(-1)?.stop();
     await until(() => !existsSync(join(folder, 'kubelet.sock')));
@@ -66,7 +66,7 @@ async function lab(t: ExecutionContext) {
   return { directory, folder, pods, boot, plugin, counts };
 }
 
-test('a plug-in registers, and containers get what it answers for their devices', async (t) => {
+test('a device plugin registers, and containers get the variables, mounts and devices that it returns from Allocate', async (t) => {
   const { folder, directory, boot, plugin, counts, pods } = await lab(t);
   const node = await boot();
   plugin.needs = (ids) => ({
@@ -111,7 +111,7 @@ test('a plug-in registers, and containers get what it answers for their devices'
   t.is(devices.length, 3);
 });
 
-test('no device has two owners; one that is not healthy is given to nobody; those of a Pod are free when it has ended', async (t) => {
+test('a device is granted to one Pod at a time, never while it is unhealthy, and is freed when its Pod ends', async (t) => {
   const { folder, boot, plugin, counts } = await lab(t);
   const node = await boot();
   await plugin.start(folder);
@@ -131,7 +131,7 @@ test('no device has two owners; one that is not healthy is given to nobody; thos
   t.is((await node.grant(podOf('r', []), container('c')))?.env[0]?.value, given[0]);
 });
 
-test('what an init container had goes to the next container of its Pod', async (t) => {
+test('the devices of an init container are reused by the next container of its Pod', async (t) => {
   const { folder, boot, plugin, counts } = await lab(t);
   const node = await boot();
   await plugin.start(folder);
@@ -144,7 +144,7 @@ test('what an init container had goes to the next container of its Pod', async (
   t.deepEqual(ids, ['a,b', 'a', 'b,c']);
 });
 
-test('a plug-in and a node that begin again find each other, and containers keep their devices', async (t) => {
+test('a device plugin registers again after it or the node restarts, and containers keep their devices', async (t) => {
   const { folder, boot, plugin, counts } = await lab(t);
   let node = await boot();
   await plugin.start(folder);
@@ -173,7 +173,7 @@ const refusals: [string, object, RegExp][] = [
   ['endpoint', { endpoint: '../../x.sock' }, /endpoint: "..\/..\/x.sock" is no name of a socket/],
 ];
 for (const [what, more, message] of refusals)
-  test(`a plug-in is refused with a reason: ${what}`, async (t) => {
+  test(`a device plugin's registration is rejected with a reason: ${what}`, async (t) => {
     const { folder, boot, plugin } = await lab(t);
     const node = await boot();
     await t.throwsAsync(plugin.start(folder, more), { message });

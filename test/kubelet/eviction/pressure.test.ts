@@ -1,4 +1,7 @@
-/** A machine that runs short: conditions, images, and Pods in Kubernetes' order; simulated engine, virtual time. */
+/**
+ * Tests of node pressure on the simulated engine, in virtual time: Node conditions, image removal, and Pod eviction in
+ * Kubernetes' order.
+ */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -19,7 +22,7 @@ async function nodeCondition(b: Bench, type: string): Promise<string | undefined
   return node.status?.conditions?.find((one) => one.type === type)?.status;
 }
 
-test('short of memory: who takes more than asked for goes first, one at a time, and the node says so', async (t) => {
+test('under memory pressure the Node reports MemoryPressure, and Pods above their request are evicted first, one at a time', async (t) => {
   const uses = (mib: number): object => ({ uses: { cpuMillis: 1, memoryBytes: mib * MIB } });
   const b = await bench(t, (host) => {
     host.programs.set('modest', uses(200));
@@ -44,7 +47,7 @@ test('short of memory: who takes more than asked for goes first, one at a time, 
   t.is(await nodeCondition(b, 'MemoryPressure'), 'False');
 });
 
-test('short of disk: unused images go first, and if that is enough no Pod does', async (t) => {
+test('under disk pressure unused images are removed first, and no Pod is evicted if that frees enough', async (t) => {
   const b = await bench(t);
   await b.create({ containers: [app()] });
   await b.pass(2000);
@@ -63,7 +66,7 @@ test('short of disk: unused images go first, and if that is enough no Pod does',
   t.is(await nodeCondition(b, 'DiskPressure'), 'False');
 });
 
-test('short of disk: what an evicted Pod has there goes with it, and no other Pod has to', async (t) => {
+test("under disk pressure an evicted Pod's emptyDir is removed, so that no other Pod has to be evicted", async (t) => {
   const b = await bench(t);
   const full = await b.create({ volumes: [{ name: 'data', emptyDir: {} }], containers: [app()] }, 'full');
   await b.create({ containers: [app()] }, 'other');
@@ -85,7 +88,7 @@ test('short of disk: what an evicted Pod has there goes with it, and no other Po
   t.true(await b.gone('full'));
 });
 
-test('short of disk, and images cannot be removed: the node says so all the same, and a Pod goes', async (t) => {
+test('when images cannot be removed under disk pressure, the Node still reports DiskPressure and a Pod is evicted', async (t) => {
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
     removeUnusedImage: () => Promise.reject(new Error('no space left on device')),
@@ -98,7 +101,7 @@ test('short of disk, and images cannot be removed: the node says so all the same
   t.is(await nodeCondition(b, 'DiskPressure'), 'True');
 });
 
-test('unused images are removed from 85 % of the disk on, until 80 % are used', async (t) => {
+test('unused images are removed once the disk is 85 % full, until usage is down to 80 %', async (t) => {
   const b = await bench(t);
   const { unusedImages } = b.host;
   unusedImages.push(...'abcdefghij');
@@ -118,7 +121,7 @@ test('unused images are removed from 85 % of the disk on, until 80 % are used', 
   t.not(await nodeCondition(b, 'DiskPressure'), 'True');
 });
 
-test("short of the engine's disk: images go, then who has written most to its containers, not to its volumes", async (t) => {
+test('when the image disk is full, images are removed first, then the Pod with the largest writable layer is evicted', async (t) => {
   const bytes = 100_000 * MIB;
   const written = new Map<string, number>();
   const b = await bench(t, undefined, undefined, (runtime) => ({
@@ -147,7 +150,7 @@ test("short of the engine's disk: images go, then who has written most to its co
   t.is(await nodeCondition(b, 'DiskPressure'), 'True');
 });
 
-test('the engine is asked for its directory now and then, and not waited for when it hangs', async (t) => {
+test("the engine's image directory is queried at intervals, and a hanging query does not block the caller", async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const answers: (() => Promise<string | undefined>)[] = [
@@ -174,8 +177,8 @@ test('the engine is asked for its directory now and then, and not waited for whe
   t.is(answers.length, 0, 'one question at a time');
 });
 
-test('nodes of one machine evict one Pod between them, and go on alone when the other does not', async (t) => {
-  /** What the other node of the machine says. */
+test('nodes on one machine coordinate to evict only one Pod, and a node evicts on its own if the other never does', async (t) => {
+  /** The eviction bid that the machine's other node responds with. */
   let other: Bid | null = null;
   const asked: unknown[] = [];
   const peers = {
@@ -214,7 +217,7 @@ test('nodes of one machine evict one Pod between them, and go on alone when the 
   t.is(await evicted(), 3, 'a node that always says so cannot stop evictions here');
 });
 
-test("Kubernetes' order: above the request, then priority, then how far above; critical Pods stay", (t) => {
+test('evictionOrder ranks by usage above request, then priority, then the excess, and skips critical Pods', (t) => {
   const of = (
     name: string,
     priority: number,
@@ -238,7 +241,7 @@ test("Kubernetes' order: above the request, then priority, then how far above; c
   );
 });
 
-test('a large disk counts as full at 1 GiB, a small one at a tenth; process ids at a twentieth', (t) => {
+test('the eviction threshold is 1 GiB free on a large disk, 10 % on a small disk, and 5 % of process ids', (t) => {
   const disk = (bytes: number, availableBytes: number): string[] => [
     ...shortagesOf({ ...enough, disk: { bytes, availableBytes, inodes: 100, inodesFree: 50 } }).keys(),
   ];
@@ -249,7 +252,7 @@ test('a large disk counts as full at 1 GiB, a small one at a tenth; process ids 
   t.deepEqual([...shortagesOf({ ...enough, pids: { max: 1000, used: 950 } }).keys()], []);
 });
 
-test("the engine's disk counts by itself, with its inodes, unless it is the one with the data", (t) => {
+test('the image disk has its own space and inode thresholds, unless it is the same disk as the data disk', (t) => {
   const disk = { bytes: 1000 * MIB, availableBytes: 900 * MIB, inodes: 1000, inodesFree: 900 };
   const full = { ...disk, inodesFree: 49 };
   t.deepEqual(

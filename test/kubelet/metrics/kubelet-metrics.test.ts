@@ -1,4 +1,6 @@
-/** /metrics and /metrics/probes of a kubelet, and what it tells of its images and of others' resources in its Node. */
+/**
+ * Tests of a kubelet's /metrics and /metrics/probes, and of the images and third-party resources in its Node status.
+ */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { KubeletConfig } from '#src/kubelet/config.ts';
@@ -28,7 +30,7 @@ const pod: Pod = {
 const fake = (calls: Partial<Runtime>): Runtime => calls as Runtime;
 const has = (text: string, line: string): boolean => text.split('\n').includes(line);
 
-test('calls to the engine are counted by Kubernetes’ names, those that fail too; a pulled image is news', async (t) => {
+test("engine calls and their failures are counted under Kubernetes' metric names, and an image pull triggers a notification", async (t) => {
   const metrics = createKubeletMetrics(createWorld().clock());
   let news = 0;
   const runtime = countedRuntime(
@@ -60,7 +62,7 @@ test('calls to the engine are counted by Kubernetes’ names, those that fail to
     t.true(has(text, line), `${line}\n${text}`);
 });
 
-test('what is there now: Pods, containers, volumes, and how full each claim is', async (t) => {
+test('kubelet metrics report the current Pods, containers and volumes, and the usage of each claim', async (t) => {
   const clock = createWorld().clock();
   const metrics = createKubeletMetrics(clock);
   const space = { bytes: 1000, availableBytes: 10, inodes: 50, inodesFree: 20 };
@@ -101,7 +103,7 @@ test('what is there now: Pods, containers, volumes, and how full each claim is',
     t.true(has(text, line), `${line}\n${text}`);
 });
 
-test('a Pod starts once: from when its node saw it until its status says that it runs', (t) => {
+test("a Pod's start duration is recorded once, from when the node first saw the Pod until its status is Running", (t) => {
   const world = createWorld();
   const seen: object[] = [];
   const starts = watchStarts(world.clock(), { podStarted: (seconds) => void seen.push(seconds) });
@@ -114,7 +116,7 @@ test('a Pod starts once: from when its node saw it until its status says that it
   t.like(seen[0], { sinceSeen: 0 });
 });
 
-test('images of a node: the largest first, by short and full names, read again when one was pulled', async (t) => {
+test("the Node's image list is sorted by size, has short and full names, and is refreshed after a pull", async (t) => {
   const images = [
     { id: 'a', names: ['busybox:latest'], bytes: 5 },
     { id: 'b', names: [], bytes: 9 },
@@ -132,7 +134,7 @@ test('images of a node: the largest first, by short and full names, read again w
   t.deepEqual(await list.list(), expected.slice(1));
 });
 
-test('the settings are told by the names of Kubernetes', (t) => {
+test("settingsOf reports the kubelet's settings under Kubernetes' field names", (t) => {
   const config = {
     hostIp: '10.0.0.1',
     podsMax: 110,
@@ -148,7 +150,7 @@ test('the settings are told by the names of Kubernetes', (t) => {
   });
 });
 
-test('what others write into the status of a Node stays: extended resources and conditions', (t) => {
+test('the kubelet preserves extended resources and conditions that others wrote into the Node status', (t) => {
   const capacity = { cpu: '2', 'example.com/dongle': '4', 'node.kubernetes.io/x': '1', 'ephemeral-storage': '1Ki' };
   t.deepEqual(keptResources({ capacity }), { 'example.com/dongle': '4' });
   const conditions = ['Ready', 'KernelDeadlock', 'KontikiLimited'].map((type) => ({ type, status: 'False' }));
@@ -158,7 +160,7 @@ test('what others write into the status of a Node stays: extended resources and 
   );
 });
 
-test('the series of probes go with their Pod', (t) => {
+test("a Pod's probe metrics are removed together with the Pod", (t) => {
   const metrics = createKubeletMetrics(createWorld().clock());
   const probe = { probe_type: 'Readiness', container: 'c', namespace: 'shop', result: 'successful' } as const;
   metrics.probed({ ...probe, pod: 'web-1', pod_uid: 'u1' }, 0.1);

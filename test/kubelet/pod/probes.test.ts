@@ -1,4 +1,4 @@
-/** When probes are made. */
+/** Tests of when the kubelet runs probes. */
 import test from 'ava';
 import { startProbes } from '#src/kubelet/pod/probes.ts';
 import { resolveContainer } from '#src/kubelet/spec/resolve.ts';
@@ -39,7 +39,7 @@ for (const [title, startedAtMs, firstAtMs] of cases)
     t.deepEqual(probed, [firstAtMs]);
   });
 
-test('a command that takes too long is ended, and the Event says so in the words of Kubernetes', async (t) => {
+test("an exec probe that times out is cancelled and reported with Kubernetes' Event message", async (t) => {
   const { clock, move } = byHand();
   const exited = Promise.withResolvers<{ exitCode: number }>();
   const began = Promise.withResolvers<void>();
@@ -74,7 +74,7 @@ test('a command that takes too long is ended, and the Event says so in the words
   });
   move(10);
   await began.promise;
-  // The timer is set once the session is there.
+  // The timeout timer is set only once the exec session exists.
   await Promise.resolve();
   move(1000);
   t.is(await said, 'Readiness probe failed: command timed out: "pg_isready -U me" timed out after 1s');

@@ -1,4 +1,4 @@
-/** In-place resize as Kubernetes does it (KEP-1287): on the simulated engine, in virtual time. */
+/** Tests of in-place Pod resize (KEP-1287), on the simulated engine in virtual time. */
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import { app, bench, condition, first, PODS, type Bench } from '#test/kubelet/bench.ts';
@@ -16,7 +16,7 @@ async function resize(b: Bench, container: Container, name = 'p'): Promise<void>
 
 const specOf = (b: Bench): object | undefined => [...b.host.containers.values()].at(-1)?.spec.resources;
 
-test('a running container gets its new limits and goes on, and its status tells them', async (t) => {
+test('a resize applies new limits to a running container without a restart, and its status reports them', async (t) => {
   const b = await bench(t);
   await b.create({ containers: [sized('500m', '64Mi')] });
   await b.pass(2000);
@@ -30,7 +30,7 @@ test('a running container gets its new limits and goes on, and its status tells 
   t.is(condition(await b.pod(), 'PodResizeInProgress'), undefined);
 });
 
-test('a container whose resizePolicy says so is restarted with them', async (t) => {
+test('a resize restarts a container only for a resource whose resizePolicy is RestartContainer', async (t) => {
   const b = await bench(t);
   const resizePolicy = [{ resourceName: 'memory', restartPolicy: 'RestartContainer' }];
   await b.create({ containers: [sized('500m', '64Mi', { resizePolicy })] });
@@ -56,7 +56,7 @@ test('another spelling of the same amount restarts no container, also beside a r
   t.like(specOf(b), { memoryBytes: 128 << 20 });
 });
 
-test('without room a resize waits and is told; it is done when another Pod has gone', async (t) => {
+test('a resize that does not fit the node is Deferred, and is applied once another Pod is deleted', async (t) => {
   const b = await bench(t);
   await b.create({ containers: [sized('500m', '64Mi')] });
   await b.create({ containers: [sized('1', '64Mi')] }, 'other');
@@ -72,7 +72,7 @@ test('without room a resize waits and is told; it is done when another Pod has g
   t.deepEqual(first(await b.pod())?.resources?.limits, { cpu: '1500m', memory: '64Mi' });
 });
 
-test('a resize that fails is told until it is taken back', async (t) => {
+test('a failing resize keeps the PodResizeInProgress condition until the resize is reverted', async (t) => {
   const b = await bench(t, undefined, undefined, (runtime) => ({
     ...runtime,
     resizeContainer: () => Promise.reject(new Error('in use')),
@@ -85,7 +85,7 @@ test('a resize that fails is told until it is taken back', async (t) => {
   t.is(condition(await b.pod(), 'PodResizeInProgress'), undefined);
 });
 
-test('a resize that the node learns of after its restart is done then', async (t) => {
+test('a resize requested while the node was down is applied after it restarts', async (t) => {
   const b = await bench(t);
   await b.create({ containers: [sized('500m', '64Mi')] });
   await b.pass(2000);
@@ -97,7 +97,7 @@ test('a resize that the node learns of after its restart is done then', async (t
   t.like(first(await b.pod()), { restartCount: 0, allocatedResources: { cpu: '1' } });
 });
 
-test('what the node could never have is infeasible', (t) => {
+test("a resize beyond the node's capacity is Infeasible, and one that only lacks free capacity is Deferred", (t) => {
   const wanted = { cpuMillis: 3000, memoryBytes: 1 };
   const capacity = { cpuMillis: 2000, memoryBytes: 10 };
   const none = { cpuMillis: 0, memoryBytes: 0 };

@@ -1,4 +1,4 @@
-/** What the kubelet makes of a spec before an engine sees it. */
+/** Tests of how the kubelet resolves a Pod spec before passing it to the engine. */
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
@@ -20,7 +20,7 @@ for (const [given, add, drop] of capabilities)
     });
   });
 
-test('paths in a container become absolute, and the later of two mounts at one place wins', (t) => {
+test('resolveContainer makes paths absolute, and the later of two mounts at the same path wins', (t) => {
   const volumeMounts = [
     { name: 'a', mountPath: 'data' },
     { name: 'b', mountPath: '/x' },
@@ -35,7 +35,7 @@ test('paths in a container become absolute, and the later of two mounts at one p
   });
 });
 
-test('variables are expanded in probes from env as it is written, and not in hooks', (t) => {
+test('$(VAR) references are expanded from literal env values in probe commands, but not in lifecycle hooks', (t) => {
   const env = [
     { name: 'A', value: 'a' },
     { name: 'S', valueFrom: { secretKeyRef: { name: 's', key: 'k' } } },
@@ -62,7 +62,7 @@ function variablesOf(container: Partial<Container>, bytes: number[]): Promise<Ma
 }
 const envFrom = [{ secretRef: { name: 's' } }];
 
-test('a Secret keeps its byte order mark in a variable', async (t) => {
+test('a Secret value keeps its byte order mark in an environment variable', async (t) => {
   t.is((await variablesOf({ envFrom }, [0xef, 0xbb, 0xbf, 0x61])).get('K'), '\uFEFFa');
 });
 
@@ -73,7 +73,7 @@ test('a Secret that is not UTF-8 is refused as a variable, unless a later entry 
   t.is((await variablesOf({ envFrom, env: [{ name: 'K', value: 'own' }] }, [0xe9])).get('K'), 'own');
 });
 
-test('an env file has quoted values, which may span lines, and comments', (t) => {
+test('valueInEnvFile parses quoted and multi-line values and comments, and rejects malformed lines without printing them', (t) => {
   const text = "# about\n\n  A='x # $y' # why\nB='two\nC=lines'\nE=\nA='later'";
   t.deepEqual(
     ['A', 'B', 'C', 'E'].map((key) => valueInEnvFile(text, key, 'f')),

@@ -1,4 +1,4 @@
-/** What a node tells of its numbers: to Prometheus in cAdvisor's names, to programs as Kubernetes' summary. */
+/** Tests of a node's usage statistics: Prometheus metrics under cAdvisor's names, and Kubernetes' Summary API. */
 import test from 'ava';
 
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -93,7 +93,7 @@ const stats: NodeStats = {
 const series = (text: string, name: string): string[] =>
   text.split('\n').filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
 
-test("cAdvisor's names and labels: the machine, the Pod, its container", (t) => {
+test("cadvisorText reports the machine, the Pod and its container with cAdvisor's metric names and labels", (t) => {
   const text = cadvisorText(stats);
   const cpu = series(text, 'container_cpu_usage_seconds_total');
   t.is(cpu.length, 3);
@@ -111,20 +111,20 @@ test("cAdvisor's names and labels: the machine, the Pod, its container", (t) => 
     /pod="web-1",id="[^"]+",interface="eth0"\} 5000 /,
   );
   t.regex(series(text, 'container_network_transmit_packets_dropped_total').join(), /\} 4 /);
-  // Kubernetes' dashboards choose disks by their names.
+  // Kubernetes' dashboards select disks by device name.
   t.regex(series(text, 'container_fs_writes_total').join(), /device="\/dev\/sda",container="c".*\} 4 /);
   t.regex(series(text, 'container_spec_cpu_quota').join(), /\} 50000 /);
   t.regex(series(text, 'container_cpu_cfs_throttled_periods_total').join(), /container="c".*\} 10 /);
   t.regex(series(text, 'container_cpu_cfs_throttled_seconds_total').join(), /\} 0\.25 /);
   t.regex(series(text, 'container_spec_memory_limit_bytes').join(), /\} 67108864 /);
   t.deepEqual(series(text, 'machine_cpu_cores'), [`machine_cpu_cores 2 ${AT}`]);
-  // Each name is explained once, before its values: a scraper refuses it otherwise.
+  // Each metric must have exactly one TYPE line, before its samples, or a scraper rejects the text.
   const names = [...text.matchAll(/^# TYPE (\S+)/gm)].map(([, name]) => name);
   t.is(new Set(names).size, names.length);
   t.notRegex(text, /undefined|NaN/);
 });
 
-test('the short form, with nodes, Pods and containers by names of their own', (t) => {
+test('resourceText reports nodes, Pods and containers under separate metric names', (t) => {
   const text = resourceText(stats);
   t.deepEqual(series(text, 'container_cpu_usage_seconds_total'), [
     `container_cpu_usage_seconds_total{container="c",namespace="shop",pod="web-1"} 1.5 ${AT}`,
@@ -135,7 +135,7 @@ test('the short form, with nodes, Pods and containers by names of their own', (t
   t.deepEqual(series(text, 'node_cpu_usage_seconds_total'), [`node_cpu_usage_seconds_total 90.5 ${AT}`]);
 });
 
-test('the summary; what nobody measured is missing, not zero', (t) => {
+test('summaryOf builds the stats summary and omits unmeasured values instead of reporting zero', (t) => {
   const time = '2026-12-20T12:00:00Z';
   t.like(summaryOf(stats), {
     node: {
@@ -157,7 +157,7 @@ test('the summary; what nobody measured is missing, not zero', (t) => {
             logs: { time, capacityBytes: 1000, usedBytes: 5 },
           },
         ],
-        // What it wrote, its log, and the volume that ends with it.
+        // The sum of the container's writable layer, its log and the Pod's ephemeral volume.
         'ephemeral-storage': { time, capacityBytes: 1000, usedBytes: 42 },
         volume: [
           { name: 'data', pvcRef: { name: 'data-web-1', namespace: 'shop' }, usedBytes: 810, inodesUsed: 6 },
@@ -172,7 +172,7 @@ test('the summary; what nobody measured is missing, not zero', (t) => {
   t.deepEqual(Object.keys(bare.node), ['nodeName', 'startTime']);
 });
 
-test('a container by the files of its control group, old and new', (t) => {
+test("cgroupUsage reads a container's usage from cgroup v1 and cgroup v2 files", (t) => {
   const files =
     (all: Record<string, string>) =>
     (path: string): string => {
@@ -210,7 +210,7 @@ test('a container by the files of its control group, old and new', (t) => {
   t.deepEqual(cgroupUsage(7, 'a', old), used);
   t.is(cgroupUsage(8, 'a', old), undefined);
 
-  // As Linux 6.1 prints them.
+  // The file contents are in the format of Linux 6.1.
   const place = '/sys/fs/cgroup/system.slice/docker-a.scope';
   const unified = files({
     '/proc/7/cgroup': '0::/system.slice/docker-a.scope\n',

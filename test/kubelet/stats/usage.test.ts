@@ -1,4 +1,4 @@
-/** What a node says it uses: averages between two samples, taken when somebody asks. */
+/** Tests of a node's resource usage, which is the average between two samples that are taken on request. */
 import test from 'ava';
 import { checkedReport } from '#src/api/usage.ts';
 import { createUsageMeter, FRESH_MS, SPAN_MS, WINDOW_MS_MAX, type OwnUsage } from '#src/kubelet/stats/usage.ts';
@@ -29,7 +29,7 @@ async function bench(own?: () => OwnUsage) {
 
 const BUSY = { cpuNanos: 250_000_000, memoryBytes: 64 * 1024 * 1024 };
 
-test('who asks first waits for two samples; then the same is answered for a while', async (t) => {
+test('the first usage request waits for two samples, and later requests get the cached result while it is fresh', async (t) => {
   const { world, start, ask } = await bench();
   await settle(world, start('p1', 'main'));
   await runFor(world, 100_000);
@@ -48,7 +48,7 @@ test('who asks first waits for two samples; then the same is answered for a whil
   t.deepEqual(later.pods, first.pods);
 });
 
-test('an average over more than a minute is not given', async (t) => {
+test('usage is sampled afresh instead of averaged when the previous sample is more than a minute old', async (t) => {
   const { world, start, ask } = await bench();
   await settle(world, start('p1', 'main'));
   await ask();
@@ -56,7 +56,7 @@ test('an average over more than a minute is not given', async (t) => {
   t.true((await ask()).windowMs < 2 * SPAN_MS);
 });
 
-test('a container that began in between counts from its start; one that ended is gone', async (t) => {
+test('usage of a container that started between two samples counts from its start, and an exited container is omitted', async (t) => {
   const { world, host, start, ask } = await bench();
   const old = await settle(world, start('p1', 'main'));
   await ask();
@@ -68,7 +68,7 @@ test('a container that began in between counts from its start; one that ended is
   t.deepEqual(pods, [{ uid: 'p2', containers: [{ name: 'main', ...BUSY }] }]);
 });
 
-test('a node is its program and its containers, or the whole machine', async (t) => {
+test("a node's usage is that of its process plus its containers, or that of the whole machine", async (t) => {
   for (const isWhole of [false, true]) {
     const own = (): OwnUsage => ({ cpuMicros: b.clock.monotonicMs() * 100, memoryBytes: 1000, isWhole });
     const b = await bench(own);
@@ -81,7 +81,7 @@ test('a node is its program and its containers, or the whole machine', async (t)
   }
 });
 
-test('an engine that is down leaves the numbers of the node', async (t) => {
+test("a node's own usage is still reported while the engine is down", async (t) => {
   const b = await bench(() => ({ cpuMicros: 0, memoryBytes: 1000, isWhole: true }));
   await settle(b.world, b.start('p1', 'main'));
   b.host.down = true;

@@ -1,4 +1,7 @@
-/** Where Secrets of Pods lie, and what a container gets that starts while no server answers. */
+/**
+ * Tests of where a Pod's Secret volumes are stored, and of which files a container gets when it starts while no server
+ * is reachable.
+ */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,14 +32,14 @@ function folder(t: ExecutionContext): string {
   const data = mkdtempSync(join(tmpdir(), 'kontiki-left-'));
   const volumes = join(data, 'volumes');
   t.teardown(async () => {
-    // Nothing in it is mounted: a user may delete it at any time.
+    // Nothing is mounted inside the data directory, so a user may delete it at any time.
     rmSync(data, { recursive: true });
     await removeSecretMemory(volumes);
   });
   return volumes;
 }
 
-/** `fault`: what each request meets. */
+/** Returns fake volume sources. If `fault` is given, every request fails with it. */
 const sources = (nowMs: number, fault?: Fault): VolumeSources => {
   const answer = async <T>(value: T): Promise<T> => {
     if (fault) throw fault;
@@ -51,7 +54,7 @@ const sources = (nowMs: number, fault?: Fault): VolumeSources => {
   };
 };
 
-test('without a server a restarted node gives containers the files that they had, and no token that has expired', async (t) => {
+test('without a server, a restarted node mounts the volume files it already had, except for an expired token', async (t) => {
   const directory = folder(t);
   const before = await mountVolumes(createProcessVolumes(directory), POD, sources(0));
   t.deepEqual(before.failures, []);
@@ -77,7 +80,7 @@ test('without a server a restarted node gives containers the files that they had
   t.is(again.written.size, 2, 'with a server all is written anew');
 });
 
-test('on Linux with root Secrets lie in memory, and a ConfigMap on the disk', async (t) => {
+test('on Linux as root, Secret volumes are stored in memory and ConfigMap volumes on disk', async (t) => {
   const directory = folder(t);
   const volumes = createProcessVolumes(directory);
   const files = { a: { content: new TextEncoder().encode('b'), mode: 0o644 } };

@@ -1,4 +1,4 @@
-/** What a Pod finds in folders of its host that belong to its node. */
+/** Tests of what a Pod sees when it mounts host directories that belong to its node. */
 import test from 'ava';
 import { createOwnFolders } from '#src/kubelet/volumes/own-folders.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
@@ -53,7 +53,7 @@ const cases: [string, ContainerMount[], string[]][] = [
 ];
 for (const [title, mounts, want] of cases) test(title, async (t) => t.deepEqual(await covered(mounts), want));
 
-test('where nothing can be mounted over the folders of the machine, a collector gets those of its node alone', async (t) => {
+test("when host directories cannot be overlaid, a log collector's /var/log is mapped to its own node's log directory", async (t) => {
   const refuse = () => Promise.reject(new Error('EACCES'));
   t.deepEqual(await covered([mount('/var/log', '/var/log'), mount('/', '/host')], refuse), [
     '/data/logs /var/log',

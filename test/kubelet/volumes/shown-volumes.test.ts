@@ -1,4 +1,4 @@
-/** Volumes of Pods, where backup agents look for them. */
+/** Tests that Pod volumes are mounted at the paths where backup agents expect them. */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
@@ -51,12 +51,12 @@ function lab(pods: Pod[]) {
     claim: (name: string) => Promise.resolve({ metadata: {}, spec: { volumeName: `pv-${name}` } }),
     volume: (name: string) => Promise.resolve({ metadata: {}, spec: sources[name.slice(3)] ?? {} }),
   });
-  /** A life of the node. */
+  /** Starts a new incarnation of the node. */
   const boot = () => createShownVolumes({ folder, log: memoryLog(), pods: () => pods, references });
   return { mounts, boot };
 }
 
-test('while a backup agent runs, volumes are shown as Kubernetes lays them out, until their Pod has ended', async (t) => {
+test("while a backup agent runs, Pod volumes are mounted in Kubernetes' directory layout until their Pod ends", async (t) => {
   const { mounts, boot } = lab([mounting('/var/lib/kubelet/pods', 'HostToContainer')]);
   const shown = boot();
   await shown.show(app, paths);
@@ -67,7 +67,7 @@ test('while a backup agent runs, volumes are shown as Kubernetes lays them out, 
     'pods/u1/volumes/kubernetes.io~csi/pv-own/mount': '/data/own',
     'pods/u1/volumes/kubernetes.io~local-volume/pv-local': '/data/local',
   });
-  // Another life of the node knows of them, and undoes them.
+  // A restarted node finds the existing mounts, and removes them once their Pod is gone.
   boot().sweep(new Set(['u1']));
   await new Promise(setImmediate);
   t.is(mounts.size, 3);
@@ -75,7 +75,7 @@ test('while a backup agent runs, volumes are shown as Kubernetes lays them out, 
   t.is(mounts.size, 0);
 });
 
-test('an agent that comes later finds the volumes of the Pods that run already, before it starts', async (t) => {
+test('the volumes of running Pods are mounted for a backup agent that arrives later, before it starts', async (t) => {
   const pods: Pod[] = [];
   const { mounts, boot } = lab(pods);
   const shown = boot();
@@ -96,7 +96,7 @@ for (const [what, pods] of [
   ['a driver of volumes', [mounting('/var/lib/kubelet/pods', 'Bidirectional')]],
   ['another folder', [mounting('/var/lib/kubelet/plugins')]],
 ] as const)
-  test(`nothing is mounted for ${what}`, async (t) => {
+  test(`Pod volumes are not mounted into the kubelet directory for ${what}`, async (t) => {
     const { mounts, boot } = lab([...pods]);
     await boot().show(app, paths);
     await new Promise(setImmediate);

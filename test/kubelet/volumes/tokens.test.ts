@@ -1,4 +1,7 @@
-/** A Pod's tokens and the volumes they are in: asked for once, renewed in time, written when something changed. */
+/**
+ * Tests of a Pod's ServiceAccount tokens and their projected volumes: a token is requested once and renewed in time,
+ * and a volume is rewritten only when it changed.
+ */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { References } from '#src/kubelet/spec/environment.ts';
@@ -57,7 +60,7 @@ function bench() {
 
 const SOURCE = { path: 'token', expirationSeconds: 1000 };
 
-test('a token is bound to the Pod and asked for again at four fifths of its life', async (t) => {
+test('a ServiceAccount token is bound to its Pod and renewed at 80 % of its lifetime', async (t) => {
   const { world, tokens, asked } = bench();
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
   await runFor(world, 799_000);
@@ -74,7 +77,7 @@ test('a token is bound to the Pod and asked for again at four fifths of its life
   });
 });
 
-test('a token of long life is asked for again after a day', async (t) => {
+test('a long-lived ServiceAccount token is renewed after one day', async (t) => {
   const { world, tokens } = bench();
   const source = { path: 'token', expirationSeconds: 10 * 86_400 };
   await tokens.tokenFor(POD, source);
@@ -84,7 +87,7 @@ test('a token of long life is asked for again after a day', async (t) => {
   t.is(await tokens.tokenFor(POD, source), 'token 2');
 });
 
-test('tokens for others are others', async (t) => {
+test('ServiceAccount tokens are cached separately for each audience', async (t) => {
   const { tokens, asked } = bench();
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
   t.is(await tokens.tokenFor(POD, { ...SOURCE, audience: 'vault' }), 'token 2');
@@ -92,7 +95,7 @@ test('tokens for others are others', async (t) => {
   t.deepEqual(asked[1]?.spec?.audiences, ['vault']);
 });
 
-test('while there is no new one the old one does, until it ends', async (t) => {
+test('when a token cannot be renewed, the old token is used until it expires', async (t) => {
   const { world, tokens, api, failures } = bench();
   await tokens.tokenFor(POD, SOURCE);
   api.fails = true;
@@ -103,7 +106,7 @@ test('while there is no new one the old one does, until it ends', async (t) => {
   await t.throwsAsync(tokens.tokenFor(POD, SOURCE), { message: 'no leader' });
 });
 
-test('a projected volume has all of its sources, and is written when one of them changed', async (t) => {
+test('a projected volume contains all its sources, and is rewritten only when one of them changes', async (t) => {
   const { world, clock, tokens } = bench();
   const host = createSimRuntimeHost(world);
   const sim = createSimVolumes(host, clock);
@@ -149,7 +152,7 @@ test('a projected volume has all of its sources, and is written when one of them
   t.deepEqual(files()['token'], ['token 2', 0o640]);
 });
 
-test('a token is asked for again when the clock is set, since its dates are wrong then', async (t) => {
+test('a ServiceAccount token is renewed after a large wall clock jump, which invalidates its timestamps', async (t) => {
   const { clock, tokens } = bench();
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
   clock.jumpWall(-5000);
@@ -159,7 +162,7 @@ test('a token is asked for again when the clock is set, since its dates are wron
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 2');
 });
 
-test('a token from a server whose clock was ahead is replaced after a minute', async (t) => {
+test('a token issued by a server whose clock was ahead is replaced after a minute', async (t) => {
   const { world, api, tokens } = bench();
   api.aheadMs = 20 * 86_400_000;
   t.is(await tokens.tokenFor(POD, SOURCE), 'token 1');
