@@ -10,7 +10,7 @@ import { messageOf } from '#src/base/fault.ts';
 const REQUEST_TIMEOUT_MS = 30_000;
 
 export interface Answer {
-  /** 0 if no answer came. */
+  /** The HTTP status code, or 0 if there was no response. */
   code: number;
   /** Parsed JSON, or `{ message }` for any other text. */
   body: unknown;
@@ -19,7 +19,7 @@ export interface Answer {
 export interface Connection {
   /** Never throws. */
   send(method: string, path: string, body?: unknown, contentType?: string): Promise<Answer>;
-  /** The lines of a watch, until the server ends it. */
+  /** Yields the lines of a watch until the server closes it. */
   lines(path: string): AsyncIterable<string>;
   close(): void;
 }

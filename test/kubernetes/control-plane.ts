@@ -11,7 +11,7 @@ import { connect } from './connection.ts';
 
 const PACKAGES = { 'kube-apiserver': 'kubernetes-server=1.34.3', etcd: 'etcd=3.4.16' };
 const START_MS_MAX = 180_000;
-/** Off in 1.34, and on by default in 1.36, which Kontiki follows. */
+/** Feature gates that are off in 1.34 but on by default in 1.36, the version that Kontiki follows. */
 const GATES = `ClearingNominatedNodeNameAfterBinding ContainerRestartRules DeploymentReplicaSetTerminatingReplicas
   DRAConsumableCapacity DRADeviceBindingConditions DRADeviceTaints DRAExtendedResource DRAPartitionableDevices EnvFiles
   HostnameOverride HPAConfigurableTolerance ImageVolume MutableCSINodeAllocatableCount PodTopologyLabelsAdmission
@@ -48,10 +48,13 @@ function findOrInstall(program: keyof typeof PACKAGES): string {
 }
 
 /**
- * Keeps its data and logs in `directory`, and listens on `port` and the two ports above it. For a benchmark it has three members of
- * etcd that sync their disks (six ports above), Go's usual garbage collection, and no rate limits. `isApiOnly` leaves out the
- * controller manager and the scheduler. `isLikeEnvtest` has Go's usual garbage collection, and waits for what envtest waits for.
- * `nodeAddress`: a real node n1 will join, and its Pods reach the API at this address.
+ * Starts the control plane, with its data and logs in `directory`, listening on `port` and the two ports above it.
+ *
+ * - For a benchmark it uses three etcd members that sync their disks (six ports above), Go's default garbage
+ *   collection, and no rate limits.
+ * - `isApiOnly` leaves out the controller manager and the scheduler.
+ * - `isLikeEnvtest` uses Go's default garbage collection and waits for the same readiness as envtest.
+ * - `nodeAddress` means that a real node n1 will join, whose Pods reach the API at this address.
  */
 export async function startControlPlane(
   programs: Programs,
@@ -77,7 +80,7 @@ export async function startControlPlane(
   const hasExited = ({ child }: { child: ChildProcess }) => child.exitCode !== null || child.signalCode !== null;
   const stop = async () => {
     server.close();
-    // Nothing of it is kept, and the API server would take its time to drain.
+    // Use SIGKILL: none of the data is kept, and the API server would be slow to drain.
     for (const one of started.toReversed())
       if (!hasExited(one) && one.child.kill('SIGKILL')) await once(one.child, 'exit');
   };

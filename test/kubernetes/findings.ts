@@ -1,4 +1,7 @@
-/** For the parts that compare single answers: the two servers, and the differences that count. */
+/**
+ * Helpers for the comparison programs that compare single responses: they connect to both servers and find the
+ * differences that count.
+ */
 import { readFileSync } from 'node:fs';
 import type { Answer } from './requests/case.ts';
 import { describe, differences } from './requests/differences.ts';
@@ -11,10 +14,16 @@ export function bothServers(): [real: Server, ours: Server] {
   return [serverOf('REAL_KUBECONFIG'), serverOf('OURS_KUBECONFIG')];
 }
 
-/** `onAccepted` is called for each difference that the part's own file accepts. */
+/**
+ * Describes the differences between two responses. `onAccepted` is called for each difference that the program's own
+ * accepted.json allows.
+ */
 type Finder = (name: string, answers: readonly Answer[], onAccepted?: () => void) => string[];
 
-/** Returns a function that describes the differences of two answers, without wording and those that `acceptedFile` or the requests accept. */
+/**
+ * Returns a function that describes the differences between two responses. It omits differences in wording and those
+ * accepted by `acceptedFile` or by the request comparison.
+ */
 export function finder(acceptedFile: URL, namespace: string): Finder {
   const accepted = JSON.parse(readFileSync(acceptedFile, 'utf8')) as { difference: string; case?: string }[];
   const isOwn = (name: string, text: string) =>

@@ -1,6 +1,7 @@
 /**
  * `npm run test:kubernetes`: starts a real control plane and Kontiki, and runs the programs that compare them.
- * A part is a program that reads REAL_KUBECONFIG and OURS_KUBECONFIG, takes --sample and --only, and exits with 1 on a difference.
+ * Each such program (a "part") reads REAL_KUBECONFIG and OURS_KUBECONFIG, accepts --sample and --only, and exits with 1
+ * on a difference.
  * Read next: README.md, control-plane.ts.
  */
 import { spawn } from 'node:child_process';
@@ -14,7 +15,9 @@ import { removeTree } from '#test/support/reap.ts';
 import type { FileResult } from '../../.ci/results.ts';
 import { findPrograms, startControlPlane, type RunningCluster } from './control-plane.ts';
 
-/** In the order in which they run. The stories come after the others, since they cordon the nodes. */
+/**
+ * The comparison programs, in the order in which they run. `stories` runs after the others, since it cordons the nodes.
+ */
 const PARTS: Record<string, string> = {
   requests: 'requests/compare.ts',
   rights: 'rights/rights.ts',
@@ -23,10 +26,10 @@ const PARTS: Record<string, string> = {
   stories: 'stories/play.ts',
   node: 'node/compare.ts',
 };
-/** This part starts clusters of its own, after the shared ones have stopped. */
+/** The part that starts its own clusters, after the shared ones have stopped. */
 const OWN_CLUSTERS = 'node';
 const USAGE = `npm run test:kubernetes -- [${Object.keys(PARTS).join('|')}]... [--sample] [--only TEXT] [--port PORT] [--results FILE] [--install] [-- FLAGS OF THE PART]`;
-/** The defaults of Kubernetes, which a local cluster shortens. */
+/** Kubernetes' default timings, which a local Kontiki cluster would otherwise shorten. */
 const TIMES = { leaseRenewMs: 10_000, nodeGraceMs: 40_000, podEvictionMs: 300_000 };
 
 const args = process.argv.slice(2);
@@ -43,7 +46,7 @@ const { values: options, positionals: chosen } = parseArgs({
   },
 });
 
-// A signal ends the running program, and the clusters are then stopped as after any other end.
+// A signal aborts the running comparison program, and the clusters are then stopped as usual.
 const interrupted = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupted.abort());
 
@@ -110,9 +113,9 @@ async function main(): Promise<number> {
   const shared = names.filter((name) => name !== OWN_CLUSTERS);
   if (shared.length === 0 || (process.env['REAL_KUBECONFIG'] && process.env['OURS_KUBECONFIG'])) await runParts(names);
   else if (process.env['KONTIKI_OWN_NETWORK'] === undefined && canMakeNetns()) {
-    // Downloads need the network.
+    // Install before entering the network namespace, because downloads need the network.
     await install(names);
-    // As root, Kontiki makes links and firewall rules. They go with the namespace.
+    // As root, Kontiki creates network links and firewall rules. They are removed together with the network namespace.
     const script = 'ip link set lo up && KONTIKI_OWN_NETWORK=1 exec "$@"';
     return await run('unshare', ['--net', 'sh', '-c', script, 'sh', process.execPath, import.meta.filename, ...args]);
   } else {

@@ -1,5 +1,5 @@
 /**
- * Plays stories of Pods on a real node and on Kontiki with each engine, and prints what differs.
+ * Runs Pod scenarios on a real Kubernetes node and on Kontiki with each engine, and prints the differences.
  * Read next: README.md, machine.ts (where a node runs), on-machine.ts (what happens there).
  */
 import { execFileSync } from 'node:child_process';
@@ -38,7 +38,10 @@ const isLive = !flags.sample && !flags.recorded;
 const interrupted = new AbortController();
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupted.abort());
 
-/** The machines have no network, so what a real node needs is fetched before. Nothing is installed on this computer. */
+/**
+ * Downloads the programs of a real node in advance, because the isolated machines have no network. Nothing is installed
+ * on this computer.
+ */
 function fetchRealNode(): void {
   const run = (program: string, ...args: string[]) => execFileSync(program, args, { cwd: CACHE, stdio: 'inherit' });
   findPrograms();
@@ -68,7 +71,7 @@ async function playOn(kind: NodeKind, parent: string, expected?: Recording): Pro
   return JSON.parse(readFileSync(join(directory, 'seen.json'), 'utf8')) as Recording;
 }
 
-/** Returns the number of stories that differ. */
+/** Prints the differences and returns the number of scenarios that differ. */
 function report(real: Recording, ours: Recording, engine: string): number {
   const counts: Record<Verdict, number> = { same: 0, wording: 0, accepted: 0, differs: 0 };
   for (const { name } of scenes)
@@ -98,7 +101,7 @@ async function compare(directory: string): Promise<number> {
     differing += report(real, ours, engine);
   };
   const engines = ENGINES.filter((engine) => (flags.engine ?? engine) === engine);
-  // The sample has no story that measures time, so its machines may share the processors.
+  // No scenario of the sample measures time, so the sample's machines may run in parallel and share the CPUs.
   if (!flags.sample) for (const engine of engines) await judge(engine);
   else for (const one of await Promise.allSettled(engines.map(judge))) if (one.status === 'rejected') throw one.reason;
   return differing;

@@ -1,12 +1,12 @@
-/** Compares what two nodes showed in a scene. Pure, apart from reading accepted.json. */
+/** Compares the output of two nodes for one scene. Pure, apart from reading accepted.json. */
 import { readFileSync } from 'node:fs';
 import type { Stories } from './scenes.ts';
 
 interface Accepted {
-  /** Regular expressions for the name of the story and for the printed line. */
+  /** Regular expressions that match the scenario's name and the printed line. */
   case?: string;
   difference?: string;
-  /** Absent: both engines. */
+  /** The engine that the entry applies to; both engines if absent. */
   engine?: string;
 }
 
@@ -14,7 +14,7 @@ export type Verdict = 'same' | 'wording' | 'accepted' | 'differs';
 
 export interface Comparison {
   story: string;
-  /** The worst of its lines. */
+  /** The worst verdict among the scenario's lines. */
   verdict: Verdict;
   lines: { step: string; text: string; verdict: Verdict }[];
 }
@@ -61,7 +61,7 @@ function differingLines(real: string[], ours: string[]): string[] {
   return [`order: real ${real.join(' | ')}`, `order: ours ${ours.join(' | ')}`];
 }
 
-/** A number after ~ is a time in seconds, and may be off by 2.5 s and a fifth. */
+/** Compares two lines. A number after ~ is a time in seconds and may differ by 2.5 s plus 20 %. */
 function isSame(real: string, ours: string): boolean {
   const shape = (line: string): string => line.replaceAll(/~[\d.]+/g, '~');
   const times = (line: string): number[] => [...line.matchAll(/~([\d.]+)/g)].map(([, seconds]) => Number(seconds));

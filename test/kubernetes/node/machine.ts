@@ -1,4 +1,7 @@
-/** Runs a program on a machine of its own: namespaces, a disk and a cgroup, without a way to any network (machine.sh). */
+/**
+ * Runs a program in an isolated machine, which has its own namespaces, disk and cgroup and no network access
+ * (machine.sh).
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
@@ -9,7 +12,7 @@ import { onPath } from '#test/support/on-path.ts';
 const PROGRAMS = 'busybox containerd ctr curl docker dockerd go ip iptables jq kubectl mkfs.ext4 nft script unshare';
 const REMOVE_MS_MAX = 30_000;
 
-/** What this computer lacks for such machines; undefined if nothing. */
+/** Returns the first prerequisite for isolated machines that this computer lacks, or undefined if none is missing. */
 export function missingForMachines(): string | undefined {
   if (process.getuid?.() !== 0) return 'root';
   if (!existsSync('/sys/fs/cgroup/memory')) return 'cgroups v1';
@@ -17,7 +20,10 @@ export function missingForMachines(): string | undefined {
   return PROGRAMS.split(' ').find((program) => onPath(program) === undefined);
 }
 
-/** Returns the exit code of the command. All processes, mounts and links of the machine end with it, or with `signal`. */
+/**
+ * Returns the exit code of the command. All processes, mounts and network links of the machine are removed when the
+ * command exits or `signal` aborts.
+ */
 export async function runOnMachine(directory: string, command: string[], signal: AbortSignal): Promise<number> {
   mkdirSync(directory, { recursive: true });
   const groups = makeCgroups(`${basename(dirname(directory))}-${basename(directory)}`);
@@ -39,13 +45,14 @@ export async function runOnMachine(directory: string, command: string[], signal:
   return code ?? 1;
 }
 
-/** They lie below those of this process, so its limits still hold. */
+/** Creates the machine's cgroups as children of this process's cgroups, so that this process's limits still apply. */
 function makeCgroups(name: string): string[] {
   const lines = readFileSync('/proc/self/cgroup', 'utf8').matchAll(/^\d+:(?:name=)?([^:]+):(.*)$/gm);
   return [...lines].map(([, controller = '', path = '']) => {
     const group = join('/sys/fs/cgroup', controller, path, name);
     mkdirSync(group);
-    // By default all processes of the machine together would get the time of one process outside.
+    // With the default weight, all processes of the machine together would get only as much CPU time as one outside
+    // process.
     if (controller === 'cpu') writeFileSync(join(group, 'cpu.shares'), '4096');
     if (controller === 'cpuset')
       for (const file of ['cpuset.cpus', 'cpuset.mems'])
@@ -54,9 +61,9 @@ function makeCgroups(name: string): string[] {
   });
 }
 
-/** Waits for the last processes of the machine, which the kernel is killing. */
+/** Removes a cgroup, waiting for the machine's last processes, which the kernel is still killing. */
 async function removeCgroup(group: string): Promise<void> {
-  // A frozen process does not die.
+  // Thaw the cgroup first, because a frozen process cannot be killed.
   if (existsSync(join(group, 'freezer.state'))) writeFileSync(join(group, 'freezer.state'), 'THAWED');
   for (const entry of readdirSync(group, { withFileTypes: true }))
     if (entry.isDirectory()) await removeCgroup(join(group, entry.name));

@@ -1,4 +1,7 @@
-/** Starts a cluster of one node, n1, on the machine that this process runs on. The machine's end stops it. */
+/**
+ * Starts a cluster with one node, n1, in the isolated machine that this process runs in. The cluster stops with the
+ * machine.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
@@ -13,20 +16,23 @@ const REAL_DNS_IP = '10.96.0.10';
 const REAL_POD_CIDR = '10.244.0.0/24';
 const START_MS_MAX = 180_000;
 
-/** `real`: a real kubelet and kube-proxy on containerd. The others: Kontiki on that engine. */
+/**
+ * The kind of node: `real` is a real kubelet and kube-proxy on containerd; the other values mean Kontiki on that
+ * engine.
+ */
 export type NodeKind = 'real' | 'docker' | 'containerd';
 
 export interface Places {
-  /** For settings and logs. */
+  /** The directory for settings and logs. */
   directory: string;
-  /** What images.sh has built, and the programs of a real node. */
+  /** The directory with the images built by images.sh and the programs of a real node. */
   cache: string;
 }
 
 export interface RunningNode {
   kubeconfig: string;
   staticPods: string;
-  /** SIGKILL. In Kontiki the API goes with the kubelet. */
+  /** Kills the kubelet with SIGKILL. In Kontiki this also stops the API server. */
   killKubelet(): Promise<void>;
   startKubelet(): Promise<void>;
 }
@@ -81,7 +87,7 @@ async function startDocker(places: Places): Promise<void> {
 }
 
 async function startContainerd(kind: NodeKind, places: Places): Promise<void> {
-  // Kontiki writes its own plug-ins.
+  // Kontiki writes its own CNI plugins.
   const plugins = kind === 'real' ? join(places.cache, 'debian/usr/lib/cni') : join(places.directory, 'cni-programs');
   mkdirSync(join(places.directory, 'cni'));
   const config = `version = 2
@@ -119,7 +125,7 @@ function prepareKontiki(runtime: NodeKind): Prepared {
   };
 }
 
-/** Starts all of a real cluster but its kubelet. */
+/** Starts every component of a real cluster except its kubelet. */
 async function prepareReal(places: Places): Promise<Prepared> {
   const programs = findPrograms();
   const control = join(places.directory, 'control');
@@ -142,10 +148,10 @@ async function prepareReal(places: Places): Promise<Prepared> {
     failSwapOn: false,
     imageGCHighThresholdPercent: 100,
     evictionHard: { 'memory.available': '100Mi', 'nodefs.available': '10%' },
-    // Both are a minute by default: only the waiting is shorter.
+    // Both default to one minute. Shortening them only reduces the waiting time.
     syncFrequency: '10s',
     volumeStatsAggPeriod: '10s',
-    // On in 1.36, which Kontiki follows.
+    // These gates are on by default in 1.36, the version that Kontiki follows.
     featureGates: { ContainerRestartRules: true, EnvFiles: true, HostnameOverride: true },
   });
   const flags = ['--config', config, '--kubeconfig', join(control, 'kubelet.kubeconfig'), '--node-ip', NODE_IP];
@@ -175,7 +181,7 @@ async function startRealNetwork(places: Places, kubeProxy: string, kubeconfig: s
   startProgram(places, 'kube-proxy', [kubeProxy, '--config', config]);
 }
 
-/** With kubeadm's settings, as a process of the node behind the Service kube-dns. */
+/** Starts CoreDNS with kubeadm's settings, as a host process behind the kube-dns Service. */
 async function startCoreDns(places: Places, kubeconfig: string): Promise<void> {
   const port = 21_053;
   const corefile = `.:${port} {

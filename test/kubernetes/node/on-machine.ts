@@ -1,4 +1,7 @@
-/** Runs on a machine (machine.ts): starts a node, plays the scenes of DIRECTORY/task.json, and writes DIRECTORY/seen.json. */
+/**
+ * Runs inside an isolated machine (machine.ts): starts a node, runs the scenes of DIRECTORY/task.json, and writes
+ * DIRECTORY/seen.json.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -15,7 +18,7 @@ export interface Task {
   places: Places;
   scenes: Scene[];
   atOnce: number;
-  /** What the real node showed. Absent on the real node. */
+  /** The output recorded on the real node. Absent when this task runs the real node. */
   expected?: Recording;
 }
 
@@ -54,7 +57,7 @@ const differs = ({ name }: Scene): boolean =>
 
 const together = scenes.filter(({ alone }) => !alone);
 await playAll(together, atOnce);
-// Times and orders depend on the load, so a difference counts when it shows again with less of it.
+// Timing and ordering depend on the load, so a difference counts only if it appears again under less load.
 const again = together.filter(differs);
 if (again.length > 0) console.log(`${kind}: once more: ${again.map(({ name }) => name).join('; ')}`);
 await playAll(again, Math.ceil(atOnce / 3));

@@ -1,4 +1,6 @@
-/** Plays one scene in a namespace of its own, and returns what its steps printed, without names and addresses that change. */
+/**
+ * Runs one scene in its own namespace and returns the output of its steps, with variable names and addresses removed.
+ */
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -11,7 +13,7 @@ import { NODE_IP, type RunningNode } from './nodes.ts';
 import type { ApiObject, Scene, Step, Stories } from './scenes.ts';
 import { statusLines } from './status-lines.ts';
 
-/** Each scene has a folder here, which its Pods mount at /j. */
+/** The parent directory of each scene's folder, which the scene's Pods mount at /j. */
 export const FOLDERS = '/var/lib/stories';
 const LINE_CHARACTERS_MAX = 400;
 const STATES: Record<string, RegExp> = {
@@ -45,7 +47,7 @@ export class Player {
   readonly #node: RunningNode;
   readonly #namespace = `s-${randomBytes(4).toString('hex').slice(1)}`;
   readonly #folder = join(FOLDERS, this.#namespace);
-  /** The words that stand for addresses. */
+  /** The placeholder that replaces each IP address in the output. */
   readonly #names = new Map([
     [NODE_IP, 'NODE'],
     ['172.30.0.2', 'OUTSIDE'],
@@ -77,7 +79,7 @@ export class Player {
         .filter((line) => line.trim() !== '' && new RegExp(step.only ?? '').test(line))
         .map((line) => line.trimEnd().slice(0, LINE_CHARACTERS_MAX));
     }
-    // The namespace stays: deleting it costs a real control plane more than the scene did.
+    // Keep the namespace, because deleting it takes a real control plane longer than the scene did.
     for (const path of this.#created)
       if (!path.includes('/pods/')) await this.#api.send('DELETE', path, { propagationPolicy: 'Background' });
     await this.#api.send('DELETE', this.#pathOf('pods'), { gracePeriodSeconds: 1 });
@@ -98,7 +100,7 @@ export class Player {
       for (let tries = 0; tries < 200 && !(await this.#get(name)); tries += 1) await sleep(300);
   }
 
-  /** Returns what the step prints. */
+  /** Runs a step and returns its output. */
   async #take(step: Step): Promise<string | undefined> {
     if (step.create) return await this.#create(step.create);
     if (step.patch)
@@ -200,7 +202,9 @@ export class Player {
     return [...new Set(lines)].toSorted().join('\n');
   }
 
-  /** `where`: POD or POD/CONTAINER. An exec over a WebSocket costs a tenth of a kubectl. */
+  /**
+   * Runs a script in `where`, which is POD or POD/CONTAINER. An exec over a WebSocket costs a tenth of running kubectl.
+   */
   async #exec(script: string, where = 'p'): Promise<string> {
     const [pod, container = ''] = where.split('/');
     const query = new URLSearchParams({ stdout: 'true', stderr: 'true', container });

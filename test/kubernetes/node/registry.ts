@@ -1,7 +1,7 @@
 /**
- * The registry at localhost:5000 of a machine. A scene decides what `localhost:5000/$NS/REPOSITORY:TAG` is by writing the file
- * `REPOSITORY-TAG` in its folder: `box-1` or `box-2` for that image, or `down` for status 503. Without the file there is no such
- * image. The same registry at port 5001 needs the login ann:secret.
+ * A fake image registry at localhost:5000 of an isolated machine. A scene controls `localhost:5000/$NS/REPOSITORY:TAG`
+ * by writing the file `REPOSITORY-TAG` in its folder: `box-1` or `box-2` serves that image, and `down` responds with
+ * status 503. Without the file, the image does not exist. The same registry on port 5001 requires the login ann:secret.
  */
 import { hash } from 'node:crypto';
 import { existsSync, globSync, readFileSync } from 'node:fs';
@@ -15,7 +15,10 @@ const PRIVATE_PORT = 5001;
 const LOGIN = `Basic ${btoa('ann:secret')}`;
 const digestOf = (bytes: Buffer): string => `sha256:${hash('sha256', bytes)}`;
 
-/** `images`: the unpacked archive of images.sh. `folders`: the parent of the scenes' folders. */
+/**
+ * Starts the registry. `images` is the unpacked archive of images.sh, and `folders` is the parent of the scenes'
+ * folders.
+ */
 export function startRegistry(images: string, folders: string): void {
   const blobs = new Map<string, Buffer>();
   const keep = (bytes: Buffer, mediaType: string) => {
@@ -34,7 +37,7 @@ export function startRegistry(images: string, folders: string): void {
     const config = JSON.parse(readFileSync(join(images, `${image}.json`), 'utf8')) as {
       rootfs: { diff_ids: string[] };
     };
-    // With an id of its own, the image is on the node only if this scene has pulled it.
+    // Give the image a unique id, so that it is on the node only if this scene pulled it.
     const own = Buffer.from(JSON.stringify({ ...config, author: repository }));
     const manifest = {
       schemaVersion: 2,

@@ -1,4 +1,4 @@
-/** The scenes in scenes/, and what a node showed in them. README.md describes the steps. */
+/** Loads the scenes in scenes/ and the output that a real node recorded for them. README.md describes the steps. */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
@@ -30,10 +30,10 @@ export interface Step {
   diary?: string;
   first?: number;
   times?: boolean;
-  /** The story that the step's output belongs to; absent: the one with the scene's name. */
+  /** The scenario that the step's output belongs to. Defaults to the scene's name. */
   as?: string;
   until?: string;
-  /** Seconds. */
+  /** The time limit in seconds. */
   within?: number;
   only?: string;
   quiet?: boolean;
@@ -41,17 +41,17 @@ export interface Step {
 
 export interface Scene {
   name: string;
-  /** CI plays it. It is short, and does not depend on the machine. */
+  /** Whether CI runs this scene. Such a scene is short and does not depend on the machine. */
   sample?: boolean;
-  /** It disturbs the whole node. Such scenes come last, one by one, in the order of their files. */
+  /** Whether the scene disturbs the whole node. Such scenes run last, one at a time, in the order of their files. */
   alone?: boolean;
   objects?: ApiObject[];
   steps: Step[];
 }
 
-/** The lines that each step printed, by story and step. */
+/** The lines that each step printed, keyed by scenario and step. */
 export type Stories = Record<string, Record<string, string[]>>;
-/** By the name of the scene. */
+/** The output of all scenes, keyed by scene name. */
 export type Recording = Record<string, Stories>;
 
 const RECORDING = join(import.meta.dirname, 'recording.json.br');
@@ -61,11 +61,11 @@ export const readScenes = (): Scene[] =>
     .toSorted()
     .flatMap((file) => JSON.parse(readFileSync(file, 'utf8')) as Scene[]);
 
-/** What the real node showed. */
+/** Reads the output recorded on the real node. */
 export const readRecording = (): Recording =>
   JSON.parse(brotliDecompressSync(readFileSync(RECORDING)).toString()) as Recording;
 
-/** Keeps the recordings of other scenes. */
+/** Saves the recordings of the given scenes and keeps those of all other scenes. */
 export function saveRecording(played: Recording): void {
   const all = { ...readRecording(), ...played };
   const kept = readScenes().flatMap(({ name }) => (name in all ? [[name, all[name]] as const] : []));

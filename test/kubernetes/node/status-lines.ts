@@ -1,9 +1,12 @@
-/** The status of a Pod as lines. One that begins with "words:" is for people, and a difference in it is one of wording. Pure. */
+/**
+ * Formats a Pod's status as lines. A line that begins with "words:" is human-readable text, and a difference in it
+ * counts only as wording. Pure.
+ */
 import type { ContainerStatus, PodStatus } from '#src/api/objects/pod.ts';
 
 const POD_FIELDS = ['qosClass', 'podIP', 'podIPs', 'hostIP', 'hostIPs', 'startTime', 'observedGeneration'] as const;
 const CONTAINER_FIELDS = ['resources', 'allocatedResources', 'volumeMounts', 'user'] as const;
-/** With these reasons the message is the program's own. */
+/** The termination reasons whose message comes from the container's program itself. */
 const OWN_MESSAGE = ['Completed', 'Error', 'OOMKilled'];
 
 export function statusLines(status: PodStatus, isWhole: boolean): string[] {

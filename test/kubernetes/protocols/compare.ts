@@ -1,4 +1,7 @@
-/** Compares webhooks, protobuf and expired watches of a real Kubernetes and of Kontiki. Exit code 1 if any answer differs. */
+/**
+ * Compares webhooks, protobuf and expired watches between a real Kubernetes and Kontiki. Exits with code 1 if any
+ * response differs.
+ */
 import { parseArgs } from 'node:util';
 import { bothServers, finder } from '../findings.ts';
 import type { Answer } from '../requests/case.ts';
@@ -34,11 +37,11 @@ async function compareBoth(
 
 await Promise.all(servers.map((to) => makeNamespace(to, namespace)));
 if ('protobuf'.includes(options.only)) {
-  // In these lines "real" is the answer in JSON, and "ours" the same server's answer in protobuf.
+  // In these lines, "real" is the JSON response and "ours" is the same server's protobuf response.
   for (const to of servers)
     for (const [name, answers] of await playProtobuf(to, namespace)) compare(`${name} at ${to.name}`, answers);
 }
-// The sample leaves out what waits for a server.
+// The sample skips the cases that must wait for a server.
 if (!options.sample && 'expired'.includes(options.only)) await compareBoth(playWatches);
 if ('webhooks'.includes(options.only)) await compareBoth(playWebhooks);
 for (const { agent } of servers) agent.destroy();

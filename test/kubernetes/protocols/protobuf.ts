@@ -1,4 +1,7 @@
-/** Protobuf: every kind is sent and answered in it. The real server judges Kontiki's encoder, and its answers judge the decoder. */
+/**
+ * Sends and receives every kind in protobuf. The real server checks Kontiki's encoder, and its responses check
+ * Kontiki's decoder.
+ */
 import https from 'node:https';
 import { buffer } from 'node:stream/consumers';
 import { decodeProtobuf, isProtobufEnvelope } from '#src/api/protobuf.ts';
@@ -29,7 +32,7 @@ function createInProtobuf(to: Server, path: string, body: Uint8Array): Promise<A
   });
 }
 
-/** For each kind, the answers of one server to the same dry run in JSON and in protobuf. */
+/** Returns, for each kind, one server's responses to the same dry run in JSON and in protobuf. */
 export async function playProtobuf(to: Server, namespace: string): Promise<Map<string, [Answer, Answer]>> {
   const answers = new Map<string, [Answer, Answer]>();
   for (const { name, path: pattern, many } of KINDS) {

@@ -1,4 +1,4 @@
-/** Watches and lists at versions that a server no longer has, or does not have yet. */
+/** Watches and lists at resourceVersions that a server no longer has or does not have yet. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { get, put, post, type Answer, type Step } from '../requests/case.ts';
 import { boats, configMap, define, inside, version } from '../requests/objects.ts';
@@ -6,14 +6,15 @@ import { playUntil } from '../requests/play.ts';
 import type { Server } from '../requests/server.ts';
 
 const FUTURE = 10 ** 12;
-/** With 900 KB each, more than the 32 MB of history that Kontiki keeps. */
+/** The number of 900 KB writes that exceeds the 32 MB of history that Kontiki keeps. */
 const LARGE_WRITES = 45;
 
 export async function playWatches(to: Server, namespace: string, isReal: boolean): Promise<Map<string, Answer>> {
   const play = (step: Step) => playUntil(to, step, { namespace, answers: [] });
   const maps = inside('configmaps');
   const old: string = (await play(post(maps, configMap('large')))).body.metadata.resourceVersion;
-  // A version expires in two ways: the real server has no history of a kind from before its definition, and Kontiki's is limited in size.
+  // The resourceVersion expires for different reasons: the real server has no history of a kind from before its
+  // definition, and Kontiki's history is limited in size.
   for (let at = 0; at < (isReal ? 2 : LARGE_WRITES); at += 1)
     await play(put(`${maps}/large`, configMap('large', {}, { text: `${at}`.padEnd(900_000) })));
   await sleep(1000);

@@ -1,4 +1,4 @@
-/** Admission webhooks: what each server sends to one, and what it makes of the reply. */
+/** Compares admission webhooks: the reviews that each server sends, and how it handles the replies. */
 import { once } from 'node:events';
 import https from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -16,7 +16,7 @@ const patch = (...operations: Fields[]) => ({
   patch: btoa(JSON.stringify(operations)),
 });
 
-/** By the annotation `reply` of the object: 'mutating NAME' or 'validating NAME'. */
+/** The webhook replies, selected by the object's `reply` annotation: 'mutating NAME' or 'validating NAME'. */
 const REPLIES: Record<string, Fields> = {
   denies: { allowed: false },
   'denies with a message': { allowed: false, status: { message: 'no' } },
@@ -66,21 +66,24 @@ const STEPS: [string, Step][] = [
   ['scale', merge(`${DEPLOYMENTS}/judged/scale?dryRun=All`, { spec: { replicas: 1 } })],
 ];
 
-/** Kubernetes first tries a write on the object in its watch cache. A stale one there would cost an additional review. */
+/**
+ * Waits for the watch cache. Kubernetes first tries a write against the cached object, and a stale one would cause an
+ * extra review.
+ */
 async function awaitWatchCache(play: (step: Step) => Promise<Answer>): Promise<void> {
   const { status, body } = await play({ request: `GET ${MAPS}/judged` });
   const until = status === 200 ? `"items":.*"resourceVersion":"${body.metadata.resourceVersion}"` : '"items":\\[\\]';
   await play({ request: `GET ${MAPS}?resourceVersion=0&fieldSelector=metadata.name=judged`, until });
 }
 
-/** For each step the answer, and as a second answer the reviews that the webhooks got. */
+/** Returns the response to each step, plus a second entry with the reviews that the webhooks received. */
 export async function playWebhooks(to: Server, namespace: string): Promise<Map<string, Answer>> {
   const { authorityPem, certificatePem, privateKeyPem } = await servedAs();
   let reviews: Json[] = [];
   const server = https.createServer({ cert: certificatePem, key: privateKeyPem }, (request, response) => {
     void json(request).then(({ apiVersion, kind, request: review }: Json) => {
       const hook = request.url?.slice(1).split('?')[0] ?? '';
-      // The names of the administrators differ.
+      // Drop userInfo, because the two servers' administrators have different names.
       reviews.push({ hook, ...review, userInfo: undefined });
       const reply: string = review.object?.metadata.annotations?.reply ?? '';
       const own = reply.startsWith(hook) ? reply.slice(hook.length + 1) : '';
@@ -120,9 +123,9 @@ export async function playWebhooks(to: Server, namespace: string): Promise<Map<s
       await awaitWatchCache(play);
       reviews = [];
       const answer = await play(step);
-      // Lists and scales have other cases; here only their reviews count.
+      // Other cases compare list and scale responses; here only their reviews are compared.
       const body = step.only || name === 'scale' ? answer.body.kind : answer.body;
-      // A write that races with the controller is planned again, and the last reviews count.
+      // A write that races with the controller is retried, so only the last reviews count.
       if (name === 'scale') reviews = reviews.slice(-2);
       answers.set(`webhook: ${name}`, { ...answer, body });
       answers.set(`webhook: ${name}: reviews`, {

@@ -1,4 +1,7 @@
-/** The form of a case, and short forms for its steps. test/kubernetes/requests/README.md explains the members. */
+/**
+ * The types of a request comparison case, and shorthands for its steps. test/kubernetes/requests/README.md explains the
+ * fields.
+ */
 
 // oxlint-disable-next-line typescript/no-explicit-any -- Answers of any kind are walked by paths that the cases name.
 export type Json = any;
@@ -6,7 +9,7 @@ export type Fields = Record<string, unknown>;
 
 export interface Step {
   name?: string;
-  /** `METHOD /path`. */
+  /** The request, as `METHOD /path`. */
   request?: string;
   body?: unknown;
   base64?: string;
@@ -28,7 +31,7 @@ export interface Case {
 }
 
 export interface Answer {
-  /** The HTTP status, or the exit code of kubectl; 0 when there was no answer. */
+  /** The HTTP status or the exit code of kubectl; 0 if there was no response. */
   status: number;
   headers: Record<string, string | string[] | undefined>;
   body: Json;
@@ -47,7 +50,10 @@ export const strategic = step('PATCH', 'strategic');
 export const jsonPatch = step('PATCH', 'json');
 export const apply = step('PATCH', 'apply');
 
-/** A dry run of a create for each value; only the verdicts are compared. The first value is a plain one. */
+/**
+ * Builds a case with one dry-run create per value, comparing only whether each is accepted. The first value is an
+ * ordinary one.
+ */
 export const tries = <T>(name: string, path: string, make: (odd: T) => unknown, values: T[]): Case => ({
   name: `rules of ${name}:`,
   variations: true,

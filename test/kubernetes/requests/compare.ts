@@ -1,6 +1,7 @@
 /**
- * Plays the same requests against a real Kubernetes and against Kontiki, and prints where the answers differ. Exit code 1 if any does.
- * Read next: README.md (options, and how to write a case), accepted.json (differences that are meant).
+ * Sends the same requests to a real Kubernetes and to Kontiki, and prints where the responses differ. Exits with code 1
+ * if any does.
+ * Read next: README.md (options, and how to write a case), accepted.json (intended differences).
  */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, extname, join } from 'node:path';
@@ -13,12 +14,15 @@ import { connect, send, type Server } from './server.ts';
 
 const CASES = join(import.meta.dirname, 'cases');
 const CASES_AT_ONCE = 8;
-/** Namespaces take seconds on a busy machine, so some are made ahead. */
+/** The number of namespaces created in advance, because creating one takes seconds on a busy machine. */
 const NAMESPACES_AHEAD = 4;
-/** The sample has dry runs only, which wait for no controller: the share of each set's variations. */
+/**
+ * The fraction of each case set's variations that the sample runs. The sample has only dry runs, which wait for no
+ * controller.
+ */
 const SAMPLE: Record<string, number> = { defaults: 1, manifests: 1, 'wrong-values': 0.1 };
 
-/** In a recording each step has the answer of the real server. */
+/** A case whose steps, when recorded, include the real server's response. */
 interface Example extends Case {
   steps: (Step & { real?: Answer })[];
   recorded?: { namespace: string };
@@ -46,7 +50,7 @@ const prepared: Promise<string>[] = [];
 const shared = await newNamespace();
 const results: Result[] = [];
 
-// One set after another: their objects outside of namespaces have the same names.
+// Run the case sets one after another, because their cluster-scoped objects have the same names.
 for (const file of readdirSync(CASES).toSorted()) {
   const set = basename(file, extname(file));
   const isAsked = positionals.length > 0 ? positionals.includes(set) : !options.sample || set in SAMPLE;
@@ -65,7 +69,7 @@ for (const file of readdirSync(CASES).toSorted()) {
   writeFileSync(join(options.record, `${set}.json`), JSON.stringify(examples));
 }
 
-// Namespaces are deleted last: for each of them Kubernetes asks for every kind, which costs more than the case did.
+// Delete the namespaces last. For each one Kubernetes lists every kind, which takes longer than the case did.
 await Promise.all(prepared);
 for (const name of namespaces)
   await Promise.all(servers.map((to) => send(to, { method: 'DELETE', path: `/api/v1/namespaces/${name}` })));
@@ -86,7 +90,10 @@ async function ready(variable: string): Promise<Server> {
   return server;
 }
 
-/** A module exports its cases, or a function that makes them from the OpenAPI document of the real server. */
+/**
+ * Loads a case set. Its module exports either the cases or a function that builds them from the real server's OpenAPI
+ * document.
+ */
 async function load(file: string, set: string): Promise<Case[]> {
   if (real === undefined) return JSON.parse(readFileSync(join(options.replay!, `${set}.json`), 'utf8'));
   if (file.endsWith('.json')) return JSON.parse(readFileSync(join(CASES, file), 'utf8'));
@@ -94,7 +101,10 @@ async function load(file: string, set: string): Promise<Case[]> {
   return typeof made === 'function' ? made((await send(real, { method: 'GET', path: '/openapi/v2' })).body) : made;
 }
 
-/** The steps of variations do not depend on each other, so single ones can be chosen. */
+/**
+ * Selects the steps of a case to run. The steps of a case with variations are independent, so they can be selected
+ * individually.
+ */
 function chosen(example: Case, set: string): Example[] {
   const steps = example.steps.map((step) => (typeof step === 'string' ? { request: step } : step));
   const isInSample = share(options.sample ? (SAMPLE[set] ?? 1) : 1);

@@ -1,7 +1,9 @@
-/** Finds the differences between two normalised answers, and classifies them. */
+/** Finds and classifies the differences between two normalised responses. */
 import type { Answer, Json } from './case.ts';
 
-/** From the worst to the mildest. An answer counts once, in the worst class of its differences. */
+/**
+ * The classes of difference, from worst to mildest. A response counts once, in the worst class among its differences.
+ */
 export const CLASSES = {
   refuses: 'Kontiki refuses what Kubernetes accepts',
   accepts: 'Kontiki accepts what Kubernetes refuses',
@@ -20,7 +22,7 @@ export interface Difference {
 
 type Add = (path: string, real: unknown, ours: unknown) => void;
 
-/** No answer at all is a refusal too, and so is an exit code of kubectl. */
+/** Whether a request was rejected. A missing response and a non-zero exit code of kubectl also count as rejections. */
 const refused = ({ status, body }: Answer): boolean => (body?.output ? status !== 0 : status >= 400 || status === 0);
 
 export function differences(real: Answer, ours: Answer, ignore: readonly string[] = []): Difference[] {
@@ -29,7 +31,7 @@ export function differences(real: Answer, ours: Answer, ignore: readonly string[
     if (!ignore.some((part) => path.includes(part)))
       found.push({ path, real: was, ours: is, class: classOf(path, real, ours) });
   };
-  // One is an error and the other is not: the rest of the bodies says nothing more.
+  // When only one response is an error, comparing the rest of the bodies adds nothing.
   if (refused(real) !== refused(ours)) {
     const causes: Json[] = (refused(real) ? real : ours).body?.details?.causes ?? [undefined];
     for (const cause of causes) add('status', outcomeOf(real, cause), outcomeOf(ours, cause));
@@ -37,7 +39,7 @@ export function differences(real: Answer, ours: Answer, ignore: readonly string[
   }
   for (const part of ['status', 'headers', 'body'] as const) walk(part, real[part], ours[part], add);
   if (refused(real) && real.status === ours.status) compareCauses(real, ours, add);
-  // The message of a refusal repeats its causes.
+  // The message of a rejection repeats its causes, so do not report both.
   return found.some(({ path }) => path.endsWith('.causes'))
     ? found.filter(({ path }) => path !== 'body.message')
     : found;
@@ -54,7 +56,8 @@ function classOf(path: string, real: Answer, ours: Answer): Class {
     return /^headers\.(?!content-type)|\.errors|\.(message|description)$/.test(path) ? 'wording' : 'value';
   if (path.startsWith('causes') || (path === 'body.reason' && real.status === ours.status)) return 'cause';
   if (path !== 'status') return 'wording';
-  // Programs act on codes such as 404, 409 and 410. With 400, 422 and a 500 of the real server they only print the text.
+  // Clients act on codes such as 404, 409 and 410. For 400, 422 and a 500 from the real server, they only print the
+  // message.
   return [0, 400, 422, 500].includes(real.status) && [400, 422].includes(ours.status) ? 'cause' : 'value';
 }
 
@@ -68,7 +71,7 @@ function walk(path: string, was: Json, is: Json, add: Add): void {
     walk(Array.isArray(was) ? `${path}[${key}]` : `${path}.${key}`, was[key], is[key], add);
 }
 
-/** The fields and reasons that only one side names. */
+/** Reports the fields and reasons that appear in only one server's error causes. */
 function compareCauses(real: Answer, ours: Answer, add: Add): void {
   const causesOf = ({ body }: Answer): Set<string> =>
     new Set(
@@ -99,7 +102,7 @@ function compareSentences(path: string, was: Json, is: Json, add: Add): void {
   else if (left.join('\n') !== right.join('\n')) add(`${path} (order)`, left.join(' | '), right.join(' | '));
 }
 
-/** Characters of a value that are printed. */
+/** The maximum number of characters printed for a value. */
 const SHOWN_MAX = 300;
 
 export function short(value: unknown): string {
@@ -107,13 +110,16 @@ export function short(value: unknown): string {
   return text.length <= SHOWN_MAX ? text : `${text.slice(0, SHOWN_MAX)}…`;
 }
 
-/** Differences with one cause should read the same: no positions, and Pods of templates as Pods. */
+/**
+ * Formats a difference so that differences with the same cause read the same: list indexes are dropped, and Pod
+ * templates are shown as Pods.
+ */
 export function describe({ path, real, ours }: Difference): string {
   const text = `${path}\n    real: ${short(real)}\n    ours: ${short(ours)}`
     .replace(/\[\d+\]/g, '[]')
     .replace(/(spec\.jobTemplate\.)?spec\.template\.(?=spec|metadata)/g, '')
     .replace(/(.)\1{60,}/g, '$1$1$1…');
-  // Where only one side refuses, it does not matter which of the wrong values it was.
+  // When only one server rejects the request, it does not matter which wrong value was used.
   const isOneSided = [real, ours].some((side) => side === undefined || typeof side === 'number');
   return isOneSided ? text.replace(/(Invalid|Unsupported) value: ("[^"]*"|\{.*?\}|[^\s:]+)/g, '$1 value: …') : text;
 }

@@ -1,12 +1,13 @@
 /**
- * Makes cases for each field of a kind: wrong values when it is created, other values when it exists.
- * Owns: which values are tried for which type. The fields come from the OpenAPI of the real server, the objects from objects.ts.
+ * Generates cases for each field of a kind: wrong values on create, and changed values on update.
+ * Owns: which values are tried for which type. The fields come from the real server's OpenAPI document, the objects
+ * from objects.ts.
  */
 import type { Case, Json } from './case.ts';
 import type { KINDS } from './objects.ts';
 
 interface Field {
-  /** The path without positions in lists. */
+  /** The field's path without list indexes. */
   key: string;
   path: (string | number)[];
   type: string;
@@ -27,7 +28,10 @@ const WRONG: Record<string, unknown[]> = {
   'date-time': ['yesterday', 5, '2026-01-02T03:04:05Z'],
   byte: ['not base64!', 5],
 };
-/** Types with a kind of their own: inside of another kind only their direct fields are tried, since the rules are the same. */
+/**
+ * Types that have their own kind. Inside another kind only their direct fields are tried, since the validation rules
+ * are the same.
+ */
 const OWN_KIND: Record<string, string> = {
   PodSpec: 'Pod',
   PersistentVolumeSpec: 'PersistentVolume',
@@ -41,8 +45,9 @@ const STEPS_OF_A_CASE = 200;
 const last = (type: string) => type.split('.').pop()!;
 
 /**
- * The fields of an object, and those that its parts could have, each with the first place where it exists, or else its parent.
- * Fields of parts that are missing are left out: both servers would refuse the part, whatever the field holds.
+ * Lists the fields that an object has or that its nested structures could have, each with the first path at which it
+ * exists, or else its parent's path. Fields of absent structures are skipped, because both servers would reject the
+ * structure whatever the field holds.
  */
 function fieldsOf(definitions: Json, name: string, object: Json) {
   const found = new Map<string, Field>();
@@ -83,7 +88,7 @@ function changed(object: Json, path: Field['path'], value: Json) {
 
 const hash = (text: string) =>
   [...text].reduce((sum, letter) => Math.imul(sum ^ letter.charCodeAt(0), 16_777_619) >>> 0, 2_166_136_261);
-/** Chooses about this part of all names; another salt chooses others. */
+/** Returns a filter that selects about the fraction `part` of all names. A different salt selects different names. */
 export const share =
   (part: number, salt = '') =>
   (name: string) =>
@@ -100,7 +105,7 @@ function definitionOf({ definitions }: Json, { apiVersion, kind }: Json) {
   )!;
 }
 
-/** The field is left out, has each wrong value of its type, or has its first item twice. */
+/** Returns the wrong values to try for a field: omitted, each wrong value of its type, or its first item duplicated. */
 function wrongFor({ type, value }: Field) {
   return [
     ...(value === undefined ? [] : [undefined]),
@@ -109,7 +114,7 @@ function wrongFor({ type, value }: Field) {
   ];
 }
 
-/** Tries to create each object with one field changed. */
+/** Builds cases that try to create each object with one field set to a wrong value. */
 export function wrongValues(openapi: Json, kinds: typeof KINDS): Case[] {
   return kinds.flatMap((kind) => {
     const create = (body: Json) => ({ request: `POST ${kind.path}?dryRun=All`, body });
@@ -126,7 +131,7 @@ export function wrongValues(openapi: Json, kinds: typeof KINDS): Case[] {
   });
 }
 
-/** A field that exists gets the next value, or is removed. */
+/** Returns the updates to try for an existing field: the next value, and removal. */
 function nextFor({ value }: Field) {
   const makers: Record<string, () => unknown> = {
     number: () => value + 1,
@@ -137,13 +142,13 @@ function nextFor({ value }: Field) {
   return value === undefined ? [] : [...(next ? [next()] : []), undefined];
 }
 
-/** Creates each object and tries to change one field: which are immutable? */
+/** Builds cases that create each object and then change one field at a time, to find the immutable fields. */
 export function changes(openapi: Json, kinds: typeof KINDS): Case[] {
   return kinds
     .filter(({ path }) => !/review/.test(path))
     .map((kind) => {
       const request = `PATCH ${kind.path}/${kind.many.metadata.name}?dryRun=All`;
-      // Controllers write these, each cluster at its own time.
+      // Controllers write these fields, at a different time in each cluster.
       const ignore = ['body.status', 'generation', 'metadata.finalizers', 'metadata.annotations'];
       const change = ({ key, path }: Field, value: Json) => {
         const operation = value === undefined ? { op: 'remove' } : { op: 'add', value };
@@ -166,7 +171,7 @@ export function changes(openapi: Json, kinds: typeof KINDS): Case[] {
     });
 }
 
-/** Values of the right type that a status may still not have. */
+/** Values that have the right type but may still be invalid in a status. */
 const ODD: Record<string, unknown[]> = {
   string: ['Not Valid!'],
   integer: [-1],
@@ -174,10 +179,13 @@ const ODD: Record<string, unknown[]> = {
   map: [{ 'Not Valid!': '-1' }],
   array: [['Not Valid!']],
 };
-/** For the required fields beside the one that is tried. */
+/** Valid values for the required fields next to the field under test. */
 const PLAIN: Record<string, unknown> = { string: 'a', integer: 1, boolean: true, 'date-time': '2026-01-02T03:04:05Z' };
 
-/** Each has one odd value, in a field of the type or of its parts, down to `depth` levels. */
+/**
+ * Returns partial objects that each have one unusual value, in a field of the type or of its nested types down to
+ * `depth` levels.
+ */
 function oddParts(definitions: Json, typeName: string, depth: number): { name: string; part: object }[] {
   const { properties = {}, required = [] } = definitions[typeName];
   const plain = Object.fromEntries(
@@ -196,7 +204,7 @@ function oddParts(definitions: Json, typeName: string, depth: number): { name: s
   });
 }
 
-/** Creates an object of each kind that has a status, and tries to write each field of that status. */
+/** Builds cases that create an object of each kind with a status and try to write each status field. */
 export function wrongStatuses(openapi: Json, kinds: typeof KINDS): Case[] {
   return kinds.flatMap((kind) => {
     const type = openapi.definitions[definitionOf(openapi, kind)].properties.status?.$ref.split('/').pop();

@@ -1,14 +1,17 @@
-/** Plays a recorded case on an API server in this process. No controller runs there, so nothing can wait for one. */
+/**
+ * Replays a recorded case against an API server in this process. No controllers run there, so a case cannot wait for
+ * one.
+ */
 import { serverFixture } from '#test/support/server-fixture.ts';
 import type { Answer, Case, Step } from './case.ts';
 import { requestOf, type Played } from './play.ts';
 import { resultsOf, type Result } from './results.ts';
 import { parsed } from './server.ts';
 
-/** One request for each different refusal, written by test/scripts/refusals.ts. */
+/** The fixture with one request for each distinct rejection, written by test/scripts/refusals.ts. */
 export const REFUSALS = new URL('../../fixtures/kubernetes-refusals.json.br', import.meta.url);
 
-/** A case of `compare.ts --record`. */
+/** A case as recorded by `compare.ts --record`. */
 export interface Recorded extends Case {
   steps: (Step & { real: Answer })[];
   recorded: { namespace: string };

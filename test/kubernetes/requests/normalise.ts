@@ -1,10 +1,13 @@
-/** Replaces what must differ between two clusters: identifiers, versions, times, addresses and generated names. */
+/**
+ * Replaces the values that always differ between two clusters: identifiers, versions, times, addresses and generated
+ * names.
+ */
 import type { Answer, Json } from './case.ts';
 
 const REVISION = 'deployment.kubernetes.io/revision';
 const HEADERS = ['content-type', 'warning', 'retry-after', 'location', 'allow', 'www-authenticate', 'cache-control'];
 
-/** `only` names the paths of a successful answer that are compared. */
+/** Normalises a response. `only` lists the paths of a successful response to compare. */
 export function plain(answer: Answer, namespace: string, only?: readonly string[]): Answer {
   if (/RequestWatchProgress/.test(answer.body?.[0]?.object?.message))
     return { status: 0, headers: {}, body: 'no answer: etcd is too old' };
@@ -35,7 +38,7 @@ function normalise(value: Json, namespace: string, key = ''): Json {
   );
   if (value.generateName && value.name?.startsWith(value.generateName.slice(0, 58)))
     copy.name = `${value.name.slice(0, -5)}<suffix>`;
-  // The controller of Deployments writes this at its own time.
+  // The Deployment controller writes this annotation at an unpredictable time.
   if (copy.annotations?.[REVISION]) delete copy.annotations[REVISION];
   if (value.annotations?.[REVISION] && Object.keys(copy.annotations).length === 0) delete copy.annotations;
   if (typeof value.token === 'string' && value.expirationTimestamp) copy.token = '<token>';
@@ -44,7 +47,10 @@ function normalise(value: Json, namespace: string, key = ''): Json {
   return copy;
 }
 
-/** Without controllers, which write at their own time, and by name: the order depends on the second of each write. */
+/**
+ * Returns the managedFields entries without those of controllers, which write at unpredictable times. They are sorted
+ * by name, because their order depends on the second of each write.
+ */
 function managersOf(entries: Json[]): Json[] {
   const name = ({ manager, operation, subresource }: Json): string => `${manager} ${operation} ${subresource}`;
   return entries
@@ -55,7 +61,7 @@ function managersOf(entries: Json[]): Json[] {
 function normaliseText(text: string, namespace: string, key: string): string {
   if (/resourceVersion$/i.test(key) && /^[1-9]\d*$/.test(text)) return '<version>';
   if (key === 'continue' && text !== '') return '<continue>';
-  // Only in tables: elsewhere 100m is a quantity.
+  // Replace ages only in tables, because elsewhere 100m is a quantity.
   return (/(cells|output)$/.test(key) ? text.replace(/(^| )(\d+[smhd]){1,2}(?= |$)/g, '$1<age>') : text)
     .replaceAll(namespace, '<ns>')
     .replace(/\b127\.0\.0\.1:\d{4,5}\b/g, '<server>')

@@ -1,6 +1,7 @@
 /**
- * A valid object of each built-in kind, by its path: what generated cases start from.
- * `few` has the required fields only (what are the defaults?), `many` shows more fields (which values are refused?).
+ * A valid object of each built-in kind, with its API path. Generated cases start from these objects.
+ * `few` has only the required fields, to compare defaults. `many` has more fields, to compare which values are
+ * rejected.
  */
 import { get, post, type Fields, type Json } from './case.ts';
 
@@ -171,7 +172,7 @@ const otherPod = {
   subdomain: 'shop',
   schedulerName: 'nobody',
 };
-/** No scheduler has this name, so nothing that a case creates runs. */
+/** A Pod spec that names a nonexistent scheduler, so that no Pod created by a case ever runs. */
 const idlePod = { ...fewPod, schedulerName: 'nobody' };
 const podTemplate = (spec?: Fields, more?: Fields) => ({ metadata: { labels }, spec: { ...spec, ...more } });
 const webhook = {
@@ -193,8 +194,8 @@ const certificateRequest =
 const volume = { storageClassName: 'unclaimed', capacity: { storage: '1Gi' }, accessModes: ['ReadWriteMany'] };
 const target = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' };
 
-/** [API group and version, plural, kind, few, many]; a plural with `$ns/` before it lies in a namespace. A text in place of `few` names a further object of the kind. */
-/** With a text in the place of `few`, the row is a further example of its kind, and the text tells it apart. */
+/** Each row is [API group and version, plural, kind, few, many]. A plural prefixed with `$ns/` is namespaced. */
+/** A string in place of `few` marks an additional example of the kind and serves as its label. */
 const ROWS: [apiVersion: string, place: string, kind: string, few: Json, many?: Fields][] = [
   ['v1', 'namespaces', 'Namespace', {}, { spec: { finalizers: ['kubernetes'] } }],
   ['v1', '$ns/configmaps', 'ConfigMap', {}, { data: { 'a.txt': 'text' }, binaryData: { b: 'AAEC' }, immutable: true }],
@@ -1314,7 +1315,7 @@ const ROWS: [apiVersion: string, place: string, kind: string, few: Json, many?: 
 
 export const KINDS = ROWS.map(([apiVersion, place, kind, few, many]) => {
   const root = apiVersion === 'v1' ? '/api/v1' : `/apis/${apiVersion}`;
-  // Reviews are questions, not objects: they may have no metadata.
+  // Reviews are requests rather than stored objects, so they may have no metadata.
   const whole = (fields: Json) => ({
     apiVersion,
     kind,
@@ -1355,7 +1356,7 @@ export const workload = (kind: string, name: string, spec?: Fields) => ({
 });
 
 export const DEFINITIONS = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
-/** Boats are a kind in a group of the case's own. */
+/** The path of Boats, a custom kind in an API group that is unique to the case. */
 export const boats = (version = 'v1') => inside('boats', `$ns.example.com/${version}`);
 export const boat = (name: string, spec?: Fields, more?: Fields) => ({
   apiVersion: '$ns.example.com/v1',
@@ -1382,7 +1383,7 @@ export const definition = (versions: Fields[], more?: Fields) => ({
   metadata: { name: 'boats.$ns.example.com' },
   spec: { group: '$ns.example.com', scope: 'Namespaced', names: { plural: 'boats', kind: 'Boat' }, versions, ...more },
 });
-/** Two steps, after which boats are served. */
+/** Returns the two steps that create the Boat CRD and wait until it is served. */
 export const define = (...versions: Json[]) => [
   post(DEFINITIONS, definition(versions), { only: ['spec.names'] }),
   get(boats(), { until: '^200', only: ['items'] }),

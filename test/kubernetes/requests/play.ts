@@ -1,4 +1,4 @@
-/** Plays the steps of a case on one server, in a namespace of its own where it writes. */
+/** Runs the steps of a case against one server. A case that writes gets its own namespace. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Answer, Json, Step } from './case.ts';
 import { kubectl, send, type Request, type Server } from './server.ts';
@@ -13,7 +13,7 @@ const MEDIA_TYPES: Record<string, string> = {
   yaml: 'application/yaml',
 };
 
-/** The answers of one server to the steps of a case. */
+/** One server's responses to the steps of a case. */
 export interface Played {
   namespace: string;
   answers: Answer[];
@@ -35,12 +35,15 @@ export async function playCase(to: Server, steps: readonly Step[], namespace: st
 export async function makeNamespace(to: Server, namespace: string): Promise<void> {
   const played = { namespace, answers: [] };
   await playUntil(to, { request: 'POST /api/v1/namespaces', body: { metadata: { name: namespace } } }, played);
-  // Pods are refused, and lists are not the same, until the controllers have filled the namespace.
+  // Until the controllers have created the namespace's default objects, Pods are rejected and lists differ.
   for (const path of ['serviceaccounts/default', 'configmaps/kube-root-ca.crt'])
     await playUntil(to, { request: `GET /api/v1/namespaces/$ns/${path}`, until: '^200' }, played);
 }
 
-/** `{{2.metadata.uid}}` is a value from the answer to the second step, `$ns` the namespace of the case. */
+/**
+ * Expands placeholders: `{{2.metadata.uid}}` is a value from the response to the second step, and `$ns` is the case's
+ * namespace.
+ */
 function filled(content: unknown, { namespace, answers }: Played): string {
   const text = typeof content === 'string' ? content : JSON.stringify(content);
   return text.replaceAll('$ns', namespace).replace(/\{\{(\d+)\.([^}]+)\}\}/g, (_, step: string, path: string) => {
@@ -70,18 +73,18 @@ function play(to: Server, step: Step, played: Played): Promise<Answer> {
   return kubectl(to, { namespace: played.namespace, args: filled(step.kubectl, played), input });
 }
 
-/** A step with `until` is repeated until its answer, as `STATUS JSON`, matches. */
+/** Runs a step. A step with `until` is repeated until its response, formatted as `STATUS JSON`, matches. */
 export async function playUntil(to: Server, step: Step, played: Played): Promise<Answer> {
   for (const end = Date.now() + PATIENCE_MS; ; await pause(100)) {
     const answer = await play(to, step, played);
-    // The storage of a new kind answers so for a moment.
+    // The storage of a newly defined kind briefly responds with these errors.
     const isEarly = [429, 503].includes(answer.status) && /initializing|shutting down/.test(answer.body?.message);
     const isAwaited = !step.until || new RegExp(step.until).test(`${answer.status} ${JSON.stringify(answer.body)}`);
     if ((isAwaited && !isEarly) || Date.now() > end) return answer;
   }
 }
 
-/** What a case leaves outside of its namespace would disturb the next one. */
+/** Deletes the cluster-scoped objects that a case created, because they would disturb the next case. */
 async function tidy(to: Server, steps: readonly Step[], played: Played): Promise<void> {
   for (const [index, { status, body }] of [...played.answers.entries()].reverse()) {
     const step = steps[index]!;

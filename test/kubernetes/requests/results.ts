@@ -1,4 +1,6 @@
-/** Turns the answers of both servers into results, leaves out the differences of accepted.json, and prints the rest. */
+/**
+ * Turns the responses of both servers into results, omits the differences listed in accepted.json, and prints the rest.
+ */
 import { readFileSync } from 'node:fs';
 import type { Case, Step } from './case.ts';
 import { CLASSES, describe, differences, short, type Class, type Difference } from './differences.ts';
@@ -26,7 +28,7 @@ const entryFor = (name: string, difference: Difference) =>
 
 export const isAccepted = (name: string, difference: Difference): boolean => entryFor(name, difference) !== undefined;
 
-/** Prints what each entry of accepted.json excuses, so that its reason can be checked. */
+/** Prints the differences that each entry of accepted.json covers, so that its reason can be checked. */
 export function printAccepted(results: readonly Result[]): void {
   const all = results.flatMap(({ case: name, found }) =>
     found.filter((one) => one.class !== 'wording').map((one) => ({ name, one, entry: entryFor(name, one) })),
@@ -41,7 +43,7 @@ export function printAccepted(results: readonly Result[]): void {
 
 export function resultsOf(example: Case & { steps: Step[] }, { real, ours }: { real: Played; ours: Played }): Result[] {
   const steps: Step[] = example.steps;
-  // Who owns which field matters where somebody applies; elsewhere it would hide all other differences.
+  // Compare managedFields only in cases about field managers. Elsewhere they would drown out all other differences.
   const hasManagers = /fieldManager|managed ?fields/i.test(
     [example.name, ...steps.map(({ request }) => request)].join(),
   );
@@ -53,7 +55,8 @@ export function resultsOf(example: Case & { steps: Step[] }, { real, ours }: { r
     return { case: [example.name, step.name].join(' ').trim(), step: index + 1, request, body: step.body, found };
   });
   if (!example.variations) return results;
-  // What differs for the unchanged object is counted with its defaults, and not again for each variation.
+  // A difference that the unchanged object already has is counted once, with its defaults, and not again for each
+  // variation.
   const known = new Set(results[0]?.found.map(describe));
   return results
     .slice(1)
@@ -64,9 +67,12 @@ const NAMES = Object.keys(CLASSES) as Class[];
 const worst = ({ found }: Result): Class | undefined => NAMES.find((name) => found.some((one) => one.class === name));
 
 export interface Summary {
-  /** Each answer counts once. `wording` is no failure: the sentence may be ours. */
+  /**
+   * The number of responses in each category; each response counts once. `wording` is not a failure, because Kontiki
+   * may phrase messages differently.
+   */
   counts: Record<'answers' | 'equal' | 'wording' | 'accepted' | Class, number>;
-  /** The accepted answers, by the class that they would have. */
+  /** The number of accepted responses, by the class that they would otherwise have. */
   accepted: Record<Exclude<Class, 'wording'>, number>;
   different: number;
   groups: { class: Class; text: string; examples: Omit<Result, 'found'>[] }[];

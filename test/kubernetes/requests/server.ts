@@ -36,10 +36,10 @@ export function connect(name: string, kubeconfig: string): Server {
   return { name, kubeconfig: resolve(kubeconfig), url: new URL(cluster.server), agent, token: user.token };
 }
 
-/** Never rejects: no answer is an answer with status 0. */
+/** Sends a request. The promise never rejects: a missing response is returned with status 0. */
 export function send(to: Server, { method, path, headers = {}, body }: Request): Promise<Answer> {
   return new Promise((done) => {
-    // Without its length, Node sends the body of a DELETE so that the server takes it for the next request.
+    // Without Content-Length, Node sends a DELETE body in a way that the server reads as the next request.
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     const request = https.request({
       host: to.url.hostname,
@@ -70,7 +70,7 @@ export function send(to: Server, { method, path, headers = {}, body }: Request):
   });
 }
 
-/** An object, the events of a watch, or text. */
+/** Parses a response body as an object or as watch events, or returns it as text. */
 export function parsed(text: string): Json {
   if (!/^\s*[{[]/.test(text)) return text;
   try {
@@ -104,7 +104,7 @@ export function kubectl(
     run.on('close', (code) =>
       done({ status: code ?? 1, headers: {}, body: { output: lines(output), errors: lines(errors) } }),
     );
-    run.stdin.on('error', () => undefined); // kubectl may end before it has read all
+    run.stdin.on('error', () => undefined); // kubectl may exit before it has read all of its input.
     run.stdin.end(input);
   });
 }

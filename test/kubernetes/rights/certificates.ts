@@ -1,4 +1,4 @@
-/** Who may approve and sign certificates. */
+/** Permission checks for approving and signing CertificateSigningRequests. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Fields, Json } from '../requests/case.ts';
 import { IDENTITIES, RUN } from './identities.ts';
@@ -58,7 +58,7 @@ export async function certificates(server: Server) {
     rows[`${title}: denies`] = patch(`${open}/approval`, decided('Denied'));
     rows[`${title}: signs`] = patch(`${approved}/status`, signed);
   }
-  // These writes may be accepted and have no effect, so what counts is the object that comes back.
+  // These writes may be accepted yet have no effect, so check the returned object.
   const effect = async (title: string, request: Request, hasEffect: (stored: Json) => boolean): Promise<Answered> => {
     const { status, body } = await send(server, request);
     return [title, { verdict: status < 300 && hasEffect(body) ? 'allowed' : 'refused', why: '' }];

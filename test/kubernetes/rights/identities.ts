@@ -1,4 +1,4 @@
-/** The identities that ask, and the names of what a run creates. */
+/** The identities that send the requests, and the names of the objects that a run creates. */
 
 export interface Identity {
   user: string;
@@ -23,7 +23,7 @@ export const machine = (name: string) => ({
 });
 export const ANONYMOUS = { user: 'system:anonymous', groups: ['system:unauthenticated'] };
 
-/** `view`, `edit` and `admin` have their role in the namespace OWN. */
+/** The identities under test. `view`, `edit` and `admin` are bound to their role in the namespace OWN. */
 export const IDENTITIES = {
   anonymous: ANONYMOUS,
   'without rights': person('nobody'),

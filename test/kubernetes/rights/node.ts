@@ -1,4 +1,4 @@
-/** What a node may do: the node authorizer and NodeRestriction. */
+/** Permission checks for nodes: the node authorizer and NodeRestriction. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Fields } from '../requests/case.ts';
 import { CUSTOM_GROUP, IDENTITIES, NEIGHBOUR, NEWCOMER, NODE, OTHER, OWN, machine } from './identities.ts';

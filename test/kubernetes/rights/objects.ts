@@ -1,4 +1,4 @@
-/** Paths, objects and requests that the questions share, and the two teams and Nodes that a run sets up. */
+/** Paths, objects and requests shared by the permission checks, and the two teams and Nodes that a run sets up. */
 import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Fields, Json } from '../requests/case.ts';
@@ -43,7 +43,10 @@ export const rule = (group: string, resources: string[], verbs: string[], more?:
 export const binding = (name: string, [kind, role]: Json, who: Identity) =>
   named(name, { roleRef: { apiGroup: RBAC, kind, name: role }, subjects: [{ kind: 'User', name: who.user }] });
 
-/** Requests of one identity. Writes are dry runs: they pass all guards, and no question changes the next one. */
+/**
+ * Returns request builders for one identity. Writes are dry runs, so they go through all checks but no request affects
+ * the next one.
+ */
 export function requestsOf(who?: Identity) {
   const write =
     (method: string, type?: string) =>
@@ -61,7 +64,7 @@ export function requestsOf(who?: Identity) {
   };
 }
 
-/** A new person with these rules: in one namespace, or without one in the whole cluster. */
+/** Creates a user with these RBAC rules, in one namespace or, if none is given, cluster-wide. */
 export async function personWith(server: Server, name: string, rules: Fields[], namespace?: string) {
   const who = person(name);
   await make(server, rbac('clusterroles'), named(who.user, { rules }));
@@ -79,7 +82,10 @@ export function signingRequest(name: string, subject: string, signerName: string
   return named(name, { spec: { request: signingTexts.get(subject), signerName, usages, ...more } });
 }
 
-/** Two teams, two Nodes. The Pod `web` of OWN is on NODE, that of OTHER on NEIGHBOUR; each uses all called `used`. */
+/**
+ * Creates two teams and two Nodes. The Pod `web` of OWN is on NODE, and that of OTHER on NEIGHBOUR; each references all
+ * objects named `used`.
+ */
 export async function furnish(server: Server) {
   const enforcing = (level: string) => ({ labels: { 'pod-security.kubernetes.io/enforce': level } });
   for (const name of [OWN, OTHER]) await make(server, core('namespaces'), named(name));

@@ -1,10 +1,10 @@
-/** The Pod Security Standards, field by field. */
+/** Checks of the Pod Security Standards, field by field. */
 import type { Fields, Json } from '../requests/case.ts';
 import { BASELINE, NODE, RESTRICTED } from './identities.ts';
 import { make, play, type Questions, type Server, type Request } from './server.ts';
 import { CONTAINER, USES, core, pod, requestsOf } from './objects.ts';
 
-/** It passes `restricted`. Each row changes one thing in it; null removes a field. */
+/** A Pod security context that passes `restricted`. Each row changes one thing in it; null removes a field. */
 const SAFE_POD = { runAsNonRoot: true, seccompProfile: { type: 'RuntimeDefault' } };
 const SAFE_CONTAINER = { allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] } };
 

@@ -1,10 +1,13 @@
-/** Every verb of every resource, and paths, by SubjectAccessReview; and whether lists get what the reviews say. */
+/**
+ * Checks every verb on every resource, and non-resource paths, with SubjectAccessReviews, and that real list requests
+ * agree with the reviews.
+ */
 import type { Json } from '../requests/case.ts';
 import { IDENTITIES, OTHER, OWN, RBAC } from './identities.ts';
 import { inTurns, must, play, type Answered, type Questions, type Server } from './server.ts';
 import { pathOf } from './objects.ts';
 
-/** Verbs that no discovery names, since they are no requests of their own. */
+/** Verbs that discovery does not list, because they do not correspond to requests of their own. */
 const UNLISTED = [
   ...['users', 'groups'].map((resource) => ['', resource, false, ['impersonate']]),
   ['', 'serviceaccounts', true, ['impersonate']],
@@ -35,7 +38,10 @@ export const fullName = ({ group, name }: Json) => (group === '' ? name : name.r
 const placesOf = ({ namespaced }: Json) =>
   namespaced ? { 'own namespace': OWN, 'other namespace': OTHER, 'all namespaces': '' } : { cluster: '' };
 
-/** A title is `WHO: VERB WHAT (WHERE)`: differences of one identity and resource are printed in one line. */
+/**
+ * Runs the reviews. Each title has the form `WHO: VERB WHAT (WHERE)`, so that differences of one identity and resource
+ * are printed on one line.
+ */
 export async function reviews(server: Server, { all }: Json) {
   const questions: [title: string, spec: object][] = [];
   for (const [identity, who] of Object.entries(IDENTITIES)) {

@@ -1,11 +1,13 @@
 /**
- * Asks a real Kubernetes and Kontiki who may do what, and prints where Kontiki allows more or less (exit code 1).
+ * Compares the permissions that a real Kubernetes and Kontiki grant, and prints where Kontiki allows more or less (exit
+ * code 1).
  *
  *   REAL_KUBECONFIG=… OURS_KUBECONFIG=… node rights.ts [--only PART] [--sample] [--all]
  *
- * The real server needs NodeRestriction. `--all` also prints the questions on which both agree. No container is started: Pods are
- * dry runs, or bound to Nodes without a machine. Everything that it creates has `rights-` in its name, and is deleted at the end.
- * Read next: PARTS; each part is a list of questions that both servers get. accepted.json has the differences that are meant.
+ * The real server needs NodeRestriction. `--all` also prints the checks on which both agree. No container is started:
+ * Pods are dry runs, or bound to Nodes without a machine. Everything that this program creates has `rights-` in its
+ * name and is deleted at the end.
+ * Read next: PARTS; each part is a list of requests sent to both servers. accepted.json lists the intended differences.
  */
 import { readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -35,15 +37,18 @@ const PARTS: Record<string, (server: Server, resources: Json) => Promise<Answere
   certificates,
   tokens,
 };
-/** These take a few seconds together. */
+/** The parts that --sample runs. Together they take a few seconds. */
 const SAMPLE = ['node', 'team'];
 
-/** Differences that are meant, by their titles. */
+/** Patterns for the titles of checks whose difference is intended. */
 const ACCEPTED = (
   JSON.parse(readFileSync(new URL('accepted.json', import.meta.url), 'utf8')) as { difference: string }[]
 ).map(({ difference }) => new RegExp(difference));
 
-/** `other`: neither allows it, and they say so differently. */
+/**
+ * Classifies how Kontiki's outcome relates to the real one. `other` means that both reject the request, but in
+ * different ways.
+ */
 function relationOf(title: string, real: Outcome, ours: Outcome) {
   if (real.verdict === ours.verdict) return 'same';
   if (ACCEPTED.some((one) => one.test(title))) return 'known';
@@ -51,7 +56,9 @@ function relationOf(title: string, real: Outcome, ours: Outcome) {
   return real.verdict === 'allowed' ? 'less' : 'other';
 }
 
-/** Titles of the form `WHO: VERB WHAT (WHERE)` with the same who and what make one line. */
+/**
+ * Formats the rows. Titles of the form `WHO: VERB WHAT (WHERE)` with the same WHO and WHAT are merged into one line.
+ */
 function linesOf(rows: Row[]) {
   const said = ({ verdict, why }: Json) =>
     why ? `${verdict} (${why.replace(/^.*?forbidden: /, '').slice(0, 160)})` : verdict;
@@ -76,7 +83,7 @@ function countsOf(rows: Row[]) {
   return `${rows.length} questions: ${counts.join(', ')}`;
 }
 
-/** All resources that one of the servers has, with the verbs of both; and those that both have. */
+/** Returns the resources that either server has, with the verbs of both, and the resources that both have. */
 async function resourcesOf(servers: Server[]) {
   const [real = [], ours = []] = await Promise.all(servers.map(discover));
   const all = new Map();
@@ -102,7 +109,7 @@ async function main() {
   }
   const servers = [connect('Kubernetes', REAL_KUBECONFIG), connect('Kontiki', OURS_KUBECONFIG)];
   const onBoth = async <T>(work: (server: Server) => Promise<T>): Promise<[T, T]> => {
-    // Both come to their end, so that nothing is made while the other one is cleared.
+    // Wait for both servers to finish, so that nothing is still being created when the cleanup starts.
     const results = await Promise.allSettled(servers.map(work));
     return results.map((result) => {
       if (result.status === 'rejected') throw result.reason;

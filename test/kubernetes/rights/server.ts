@@ -1,4 +1,4 @@
-/** Sends requests as any identity, and reduces the answers to verdicts. */
+/** Sends requests as any identity, and reduces each response to a verdict. */
 import { execFileSync } from 'node:child_process';
 import type { IncomingMessage } from 'node:http';
 import https from 'node:https';
@@ -7,9 +7,9 @@ import { ANONYMOUS, RUN, type Identity } from './identities.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const REQUESTS_AT_ONCE = 8;
-/** Authorizers and admission read from caches, which follow a write after a moment. */
+/** How long to wait after a write, because authorizers and admission read from caches that lag briefly. */
 export const SETTLE_MS = 3000;
-/** kube-apiserver remembers for ten seconds that a token was good. */
+/** How long to wait for a token to leave kube-apiserver's cache, which keeps a valid token for ten seconds. */
 export const TOKEN_CACHE_MS = 12_000;
 
 export interface Server {
@@ -17,7 +17,7 @@ export interface Server {
   url: string;
   plain: https.Agent;
   admin: https.Agent;
-  /** Paths of objects outside of namespaces, to be deleted at the end. */
+  /** The paths of the cluster-scoped objects to delete at the end. */
   made: string[];
 }
 
@@ -38,7 +38,7 @@ export interface Outcome {
 
 export type Answered = [title: string, outcome: Outcome];
 
-/** Requests by the title of their question. */
+/** Requests, keyed by the title of their check. */
 export type Questions = Record<string, Request | (() => Promise<Request>)>;
 
 export function connect(name: string, kubeconfig: string) {
@@ -52,7 +52,7 @@ export function connect(name: string, kubeconfig: string) {
   return { name, url: cluster.server, plain: new https.Agent(plain), admin: new https.Agent(certified), made: [] };
 }
 
-/** As the administrator, unless there is a `token`, or `who`: the administrator then stands in for that identity. */
+/** Sends a request as the administrator, with `token` if given, or impersonating `who` if given. */
 export async function send(server: Server, { who, token, method = 'GET', path, body, type, headers: more }: Json) {
   const text = body === undefined ? '' : JSON.stringify(body);
   const isStranger = token !== undefined || who === ANONYMOUS;
@@ -75,7 +75,7 @@ export async function send(server: Server, { who, token, method = 'GET', path, b
   return { status: response.statusCode ?? 0, body: (isJson ? JSON.parse(answer) : { message: answer }) as Json };
 }
 
-/** For what prepares a question: a refusal here would make both servers seem to agree. */
+/** Sends a setup request and throws if it fails, because a failed setup would make both servers seem to agree. */
 export async function must(server: Server, request: Request) {
   const { status, body } = await send(server, request);
   if (status < 300) return body;
@@ -90,7 +90,10 @@ export async function make(server: Server, collection: string, object: Fields) {
 
 const VERDICTS: Record<number, string> = { 401: 'refused', 403: 'refused', 422: 'invalid' };
 
-/** What a request came to. `invalid` has passed the authorizer; whether admission was asked differs by server. */
+/**
+ * Sends a request and returns its verdict. `invalid` means that it passed the authorizer; whether admission ran differs
+ * by server.
+ */
 async function outcome(server: Server, request: Request) {
   const { status, body } = await send(server, request);
   const verdict = status < 300 ? 'allowed' : (VERDICTS[status] ?? `${status}`);
@@ -107,7 +110,7 @@ export async function inTurns<T, R>(items: T[], work: (item: T) => Promise<R>) {
   return results;
 }
 
-/** Rows of `title: request`, or of `title: async () => request`, become outcomes by title. */
+/** Sends rows of `title: request` or `title: async () => request`, and returns each title with its outcome. */
 export async function play(server: Server, rows: Questions) {
   const ask = async ([title, row]: [string, Questions[string]]): Promise<Answered> => [
     title,

@@ -1,4 +1,7 @@
-/** What the administrator of a namespace may hand on, and the ways round a verb. */
+/**
+ * Checks of which permissions a namespace administrator may grant to others, and of indirect ways to get the effect of
+ * a verb.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Fields, Json } from '../requests/case.ts';
 import { CUSTOM_GROUP, IDENTITIES, NEIGHBOUR, NODE, OTHER, OWN, RBAC, RUN, person } from './identities.ts';

@@ -1,4 +1,4 @@
-/** What tokens are bound to, and when they end. */
+/** Checks of what ServiceAccount tokens are bound to, and when they become invalid. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Fields } from '../requests/case.ts';
 import { NODE, OWN, RUN } from './identities.ts';
@@ -24,7 +24,7 @@ export async function tokens(server: Server) {
       await make(server, collection, objectOf(name));
       const token = await (kind === 'ServiceAccount' ? tokenOf(name) : tokenOf('default', boundTo(kind, name)));
       held[`a token whose ${kind} is ${fate}`] = token;
-      // It is used once, so that a server which remembers good tokens has this one.
+      // Use the token once, so that a server that caches valid tokens has cached it.
       await must(server, { token, path: '/api' });
       if (fate !== 'there')
         await must(server, { method: 'DELETE', path: `${collection}/${name}?gracePeriodSeconds=0` });

@@ -1,5 +1,6 @@
 /**
- * Plays generated sequences of writes on a real Kubernetes and on Kontiki, and prints the shortest form of each that differs.
+ * Runs generated sequences of writes against a real Kubernetes and Kontiki, and prints the shortest form of each
+ * sequence that differs.
  * Read next: ../README.md, sequence.ts, subjects.ts.
  */
 import { parseArgs } from 'node:util';
@@ -13,9 +14,9 @@ import { generate, shrink, stepOf, type Write } from './sequence.ts';
 import { pick, type Dice } from './shapes.ts';
 import { BUILT_IN, customKind, type Subject } from './subjects.ts';
 
-/** Seeds that share a generated definition, which is slow to set up. */
+/** The number of seeds that share one generated CRD, which is slow to set up. */
 const SEEDS_PER_DEFINITION = 50;
-/** Sequences that are played at the same time. */
+/** The number of sequences that run concurrently. */
 const LANES = 5;
 const SAMPLE_SEEDS = 40;
 
@@ -42,7 +43,7 @@ function diceOf(seed: number): Dice {
   return (limit) => prng.below(limit);
 }
 
-/** The first step that is answered differently, on an object of its own. */
+/** Runs the sequence on a new object and returns the first step whose responses differ. */
 async function firstDifference(
   subject: Subject,
   writes: Write[],
@@ -59,7 +60,7 @@ async function firstDifference(
         () => (isApart = true),
       );
       if (found.length > 0) return { at, found };
-      // After an accepted difference the two objects differ, and so would all later answers.
+      // After an accepted difference the two objects have diverged, so all later responses would differ too.
       if (isApart) return undefined;
     }
     return undefined;
@@ -100,7 +101,7 @@ async function playSeed(seed: number): Promise<boolean> {
   if (!subject.kind.includes(options.only)) return true;
   const writes = generate(dice, subject);
   let first = await firstDifference(subject, writes);
-  // A busy machine lets a request time out. One that gets no answer twice is a finding.
+  // A request can time out on a busy machine. Only a request that gets no response twice counts as a finding.
   if (first?.found.some((text) => text.includes(' no answer: ')) === true) {
     console.log(`seed ${seed}: a request got no answer; the sequence is played again`);
     first = await firstDifference(subject, writes);

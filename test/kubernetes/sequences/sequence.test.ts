@@ -1,10 +1,10 @@
-/** The generator and the shrinker, without a server. */
+/** Tests of the sequence generator and the shrinker, without a server. */
 import test from 'ava';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { generate, shrink, type Write } from './sequence.ts';
 import { BUILT_IN } from './subjects.ts';
 
-test('a seed always gives the same sequences, and they have every verb', (t) => {
+test('the generator gives the same write sequences for the same seed, and they use every verb', (t) => {
   const sequencesOf = (seed: number) => {
     const prng = createPrng(seed);
     return BUILT_IN.flatMap((subject) => [1, 2, 3].flatMap(() => generate((limit) => prng.below(limit), subject)));

@@ -22,7 +22,7 @@ const VERBS = [
 export interface Write {
   verb: (typeof VERBS)[number];
   manager: string;
-  /** Without kind and name; the operations of a JSON patch. */
+  /** The request body without kind and name, or the operations of a JSON patch. */
   body: Json;
 }
 
@@ -49,19 +49,22 @@ export function generate(dice: Dice, subject: Subject): Write[] {
 
 const SHORTEST: Record<string, string> = { '0.5': '500m', 1: '1', '1024Mi': '1Gi' };
 
-/** Kubernetes takes another spelling of a stored quantity for a change, with effects on all managers: see accepted.json. */
+/**
+ * Rewrites quantities in canonical form. Kubernetes treats another spelling of a stored quantity as a change, which
+ * affects all field managers: see accepted.json.
+ */
 const inShortestForm = (object: Fields): Json =>
   JSON.parse(JSON.stringify(object), (key, value: string) =>
     key === 'cpu' || key === 'memory' ? (SHORTEST[value] ?? value) : value,
   );
 
-/** Removes some fields, and in a strategic patch some items of lists. */
+/** Turns a value into a patch that removes some fields and, in a strategic merge patch, some list items. */
 function patchOf(dice: Dice, value: Json, isStrategic: boolean, key = ''): Json {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) {
-    // Without null inside a list: after that accepted difference all later answers would differ too.
+    // Avoid null inside a list: after that accepted difference, all later responses would differ too.
     if (!isStrategic) return JSON.parse(JSON.stringify(value, (_, part: unknown) => part ?? undefined));
-    // Directives go only into a list that is always there: see accepted.json.
+    // Put patch directives only into a list that always exists: see accepted.json.
     if (key !== 'containers') return value;
     const items = value.map((item) =>
       dice(5) === 0 ? { name: item.name, $patch: 'delete' } : { ...patchOf(dice, item, true), name: item.name },
@@ -112,7 +115,7 @@ export async function shrink(
   for (let at = 0, tries = 0; tries < triesMax; tries += 1) {
     const candidate = smaller(smallest).drop(at).next().value;
     if (candidate === undefined) break;
-    // After a success the next candidate has moved to the same position.
+    // After a successful shrink, the next candidate is at the same index.
     if (await fails(candidate)) smallest = candidate;
     else at += 1;
   }

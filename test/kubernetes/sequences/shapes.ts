@@ -1,7 +1,10 @@
-/** Random values of a given shape. The pools of names are small, so that the steps of a sequence meet in the same fields. */
+/**
+ * Generators of random values of a given shape. The pools of names are small, so that the steps of a sequence often
+ * touch the same fields.
+ */
 import type { Fields } from '../requests/case.ts';
 
-/** Returns a whole number from 0 to below `limit`. */
+/** Returns a random integer from 0 up to, but not including, `limit`. */
 export type Dice = (limit: number) => number;
 export type Shape = (dice: Dice) => unknown;
 
@@ -21,7 +24,7 @@ export const record =
 
 export const mapOf = (value: Shape): Shape => record({}, { a: value, b: value, c: value });
 
-/** Up to three items that differ in the `keys`, or as a whole. */
+/** A list of up to three items that are unique by `keys`, or by their whole value. */
 export const listOf =
   (item: Shape, keys: readonly string[] = [], least = 0): Shape =>
   (dice) => {

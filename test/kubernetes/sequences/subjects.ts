@@ -1,4 +1,4 @@
-/** The kinds that sequences are played on: built-in ones that no controller writes, and generated definitions. */
+/** The kinds that write sequences run on: built-in kinds that no controller writes to, and generated CRDs. */
 import type { Fields } from '../requests/case.ts';
 import { count, flag, listOf, mapOf, oneOf, pick, record, word, type Dice, type Shape } from './shapes.ts';
 
@@ -6,9 +6,9 @@ export interface Subject {
   apiVersion: string;
   kind: string;
   plural: string;
-  /** The fields beside `metadata`. */
+  /** The generator of the fields other than `metadata`. */
   fields: Shape;
-  /** Of a custom kind. */
+  /** The CustomResourceDefinition, for a custom kind. */
   definition?: Fields;
 }
 
@@ -42,7 +42,8 @@ const port: Shape = (dice) => {
     { targetPort: oneOf(8080, 'http'), protocol: oneOf('TCP', 'UDP') },
   )(dice);
 };
-// Nothing is empty here: for the generation of a NetworkPolicy Go tells an empty list from none.
+// Nothing in this selector is empty, because Go distinguishes an empty list from a missing one when it bumps a
+// NetworkPolicy's generation.
 const selector = record(
   {},
   {

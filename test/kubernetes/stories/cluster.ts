@@ -1,4 +1,7 @@
-/** A cluster on which stories are played: requests to it, its clock, and a copy of its objects that watches keep current. */
+/**
+ * A cluster that scenarios run on: its request methods, its clock, and a cache of its objects that watches keep
+ * current.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Connection } from '../connection.ts';
 
@@ -30,7 +33,7 @@ export interface Condition {
   lastTransitionTime?: string;
 }
 
-/** An object of any kind, with the fields that stories read. */
+/** An object of any kind, with the fields that scenarios read. */
 export interface Seen {
   kind: string;
   metadata: KubeObject['metadata'] & { name: string; uid: string };
@@ -47,7 +50,7 @@ export interface Seen {
     conditions?: Condition[];
   } & Partial<Record<'availableReplicas' | 'readyReplicas' | 'numberReady' | 'active' | 'failed', number>>;
   data?: Record<string, string>;
-  /** Of Events, as the following fields. */
+  /** This field and the following ones belong to Events. */
   involvedObject?: { kind: string; name: string; namespace?: string };
   type?: string;
   reason?: string;
@@ -73,7 +76,7 @@ export function pathOf(kind: string, place: Place = {}, subresource?: string): s
   return [version === 'v1' ? '/api' : '/apis', version, scope, plural, name, subresource].filter(Boolean).join('/');
 }
 
-/** Real or virtual. */
+/** A real or virtual clock. */
 export interface Time {
   nowMs(): number;
   sleep(ms: number): Promise<void>;
@@ -82,7 +85,7 @@ export interface Time {
 export type Listener = (object: Seen, isGone: boolean) => void;
 
 export class Cluster {
-  /** By uid, in the order in which they were first seen. */
+  /** The cached objects, keyed by uid, in the order in which they were first seen. */
   readonly objects = new Map<string, Seen>();
   readonly listeners = new Set<Listener>();
   readonly name: string;
@@ -103,7 +106,7 @@ export class Cluster {
     return this.send('PATCH', path, body, `application/${type}-patch+json`);
   }
 
-  /** Resolves when the objects of the kind are listed. The watch goes on until the program ends. */
+  /** Starts watching a kind, and resolves once its objects are listed. The watch continues until the program exits. */
   async follow(kind: string): Promise<void> {
     const { code, body } = await this.send('GET', pathOf(kind));
     if (code !== 200) throw new Error(`${this.name} does not list ${kind}: ${body.message}`);

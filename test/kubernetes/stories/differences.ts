@@ -1,4 +1,4 @@
-/** The places in which two views of a story differ, and which of them are accepted. */
+/** Finds where the two clusters' views of a scenario differ, and which differences are accepted. */
 import { readFileSync } from 'node:fs';
 
 export interface Difference {

@@ -1,4 +1,4 @@
-/** Short forms of objects and of targets, for stories. The last argument is merged into the spec. */
+/** Shorthands for the objects and targets of scenarios. The last argument is merged into the spec. */
 import { API_VERSIONS, type Seen } from './cluster.ts';
 import { hasEnded } from './nodes.ts';
 
@@ -13,7 +13,10 @@ export interface Manifest extends Fields {
   metadata: { name: string; namespace?: string };
   spec?: unknown;
 }
-/** `image`, `cpu`, `ports` and `container` go to the container, `labels` to the metadata, the rest to the spec. */
+/**
+ * Fields for a Pod: `image`, `cpu`, `ports` and `container` apply to the container, `labels` to the metadata, and the
+ * rest to the spec.
+ */
 export interface PodFields extends Fields {
   container?: Fields;
   labels?: Fields;
@@ -104,7 +107,7 @@ export const spread = (name: string, topologyKey: string, rest?: Fields) => ({
 });
 
 export const exists: Test = () => true;
-/** Pods that have not ended and are not being deleted, the oldest first. */
+/** Selects the Pods that have not finished and are not being deleted, oldest first. */
 export const pods = (where = exists, count?: number): Target => ({
   kind: 'Pod',
   where: (one) => !hasEnded(one) && !one.metadata.deletionTimestamp && where(one),

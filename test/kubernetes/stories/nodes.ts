@@ -1,4 +1,4 @@
-/** The laboratory's pretended nodes, with the type that stories have for objects. */
+/** The lab's simulated nodes, typed for the objects that scenarios use. */
 import { type NodeBehavior as Behavior, PretendedNodes } from '#src/lab/controllers/pretended-nodes.ts';
 import type { Seen } from './cluster.ts';
 

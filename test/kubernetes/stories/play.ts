@@ -1,6 +1,7 @@
 /**
- * Plays stories on a real Kubernetes and on Kontiki, and prints where their controllers and schedulers end differently.
- * Read next: ../README.md, steps.ts (what a story can do), side.ts (what is compared), nodes.ts.
+ * Runs scenarios (`Story`) on a real Kubernetes and on Kontiki, and prints where their controllers and schedulers reach
+ * different states.
+ * Read next: ../README.md, steps.ts (what a scenario can do), side.ts (what is compared), nodes.ts.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -10,7 +11,10 @@ import { saveRecordings } from './recordings.ts';
 import type { Recording, Story } from './steps.ts';
 import { addIdleNode, playStory, prepare, reportOf, STORIES } from './stories.ts';
 
-/** One of each controller. They reach the same end at any speed: no deadline, back-off or order of events matters. */
+/**
+ * The sample has one scenario per controller. Each reaches the same final state at any speed: no deadline, back-off or
+ * event order matters.
+ */
 const SAMPLE = [
   'deployment-zero-replicas',
   'job-indexed',
@@ -37,7 +41,7 @@ const clusterOf = (name: string) =>
 const real = clusterOf('real');
 const ours = clusterOf('ours');
 
-/** Both get no default StorageClass, and the same number of cordoned nodes. */
+/** Makes both clusters alike: no default StorageClass, and the same number of cordoned nodes. */
 async function equalize(): Promise<void> {
   const notDefault = { metadata: { annotations: { 'storageclass.kubernetes.io/is-default-class': 'false' } } };
   const idle: [Cluster, string][] = [];
@@ -46,7 +50,7 @@ async function equalize(): Promise<void> {
       const path = pathOf(kind, metadata);
       if (kind === 'StorageClass') await cluster.patch(path, notDefault);
       if (kind !== 'Node') continue;
-      // Any other node is left from an earlier comparison.
+      // Any other node is left over from an earlier comparison.
       if (cluster === real || metadata.name !== 'n1') await cluster.send('DELETE', path);
       else {
         await cluster.patch(path, { spec: { unschedulable: true } });
@@ -84,5 +88,5 @@ await Promise.all(Array.from({ length: Number(options.parallel) }, work));
 for (const one of chosen.filter(([, { alone }]) => alone)) await play(one);
 if (options.record) saveRecordings(recordings);
 console.log(`${chosen.length} stories: ${chosen.length - different} equal, ${different} different`);
-// The watches would keep the program running.
+// Exit explicitly, because the open watches would keep the program running.
 process.exit(Number(different > 0));

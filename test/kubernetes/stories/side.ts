@@ -1,8 +1,8 @@
-/** A story on one cluster: its objects, what happened to them, and a view of them without random names and times. */
+/** One cluster's side of a scenario: its objects, their history, and a view of them without random names and times. */
 import type { Cluster, Listener, Seen } from './cluster.ts';
 import { hasEnded, isTrue, SimulatedNodes } from './nodes.ts';
 
-/** Every namespace has these; a story that is about them names them in `shows`. */
+/** The objects that every namespace has. They are hidden unless a scenario lists them in `shows`. */
 const USUAL = /^(ServiceAccount\/default|ConfigMap\/kube-root-ca.crt)$/;
 const DROPPED = new Set(
   'apiVersion uid resourceVersion managedFields creationTimestamp generation clusterIP clusterIPs containerStatuses'.split(
@@ -12,18 +12,18 @@ const DROPPED = new Set(
 const UNORDERED = new Set('endpoints subsets addresses notReadyAddresses ports taints tolerations'.split(' '));
 
 export interface ViewOptions {
-  /** No other story runs meanwhile, so the scheduler's messages, which count all nodes, are compared. */
+  /** Whether the scenario runs alone. Only then are the scheduler's messages compared, because they count all nodes. */
   alone?: boolean;
-  /** A label of nodes: only the numbers of Pods by its values are compared, not their nodes. */
+  /** A node label. If set, only the number of Pods per label value is compared, not the node of each Pod. */
   anyNode?: string;
   /** Kinds that are not compared. */
   hides?: string[];
   shows?: string[];
-  /** Nobody looks at this side, so its changes and its history are not followed. */
+  /** Whether this side is never compared, so that its changes and history need not be tracked. */
   isUnobserved?: boolean;
 }
 
-/** What happened to the Pods since the last look. */
+/** The history of the Pods since the last comparison. */
 interface History {
   mostPods: number;
   mostWithTerminating: number;
@@ -39,17 +39,17 @@ const emptyHistory = (): History => ({ mostPods: 0, mostWithTerminating: 0, fewe
 export class Side {
   readonly cluster: Cluster;
   readonly nodes: SimulatedNodes;
-  /** By 'Kind/name', also of objects that are gone. */
+  /** The uid of each object, including deleted ones, keyed by 'Kind/name'. */
   readonly uids = new Map<string, string>();
   changedAtMs: number;
-  /** The outcomes of the story's requests since the last look. */
+  /** The outcomes of the scenario's requests since the last comparison. */
   answers: Record<string, string> = {};
   readonly #namespace: string;
   readonly #options: ViewOptions;
   readonly #aliases = new Map<string, string>();
   readonly #events = new Map<string, Seen>();
   readonly #pods = new Map<string, Seen>();
-  /** The last view of each object: a write that leaves it as it is counts as no change. */
+  /** The last view of each object. A write that leaves the view unchanged does not count as a change. */
   readonly #texts = new Map<string, string>();
   #history = emptyHistory();
   readonly #listener: Listener = (object, isGone) => {
@@ -75,7 +75,7 @@ export class Side {
     return [...this.cluster.objects.values()].filter((object) => object.kind !== 'Event' && this.#owns(object));
   }
 
-  /** Starts the answers and the history of Pods anew. */
+  /** Resets the request outcomes and the Pod history. */
   forget(): void {
     this.answers = {};
     this.#history = emptyHistory();
@@ -97,7 +97,7 @@ export class Side {
     return view;
   }
 
-  /** 'Kind/name Type Reason' to one of its messages. */
+  /** Returns a map from 'Kind/name Type Reason' to one message of that Event. */
   events(): View {
     const entry = ({ involvedObject, type, reason, message = '' }: Seen) => [
       this.#text(`${involvedObject?.kind}/${involvedObject?.name} ${type} ${reason}`),
@@ -130,7 +130,9 @@ export class Side {
     this.#count();
   }
 
-  /** Hashes and times in names get numbers in the order in which they appear; random suffixes become a star. */
+  /**
+   * Assigns aliases: hashes and times in names are numbered in order of appearance, and random suffixes become a star.
+   */
   #learnNames({ kind, metadata: { name, generateName, labels = {}, ownerReferences = [] } }: Seen): void {
     const numbered = (text: string | undefined, word: string) => {
       if (!text || this.#aliases.has(text)) return;
@@ -153,7 +155,7 @@ export class Side {
     history.fewestReady = Math.min(history.fewestReady, staying.filter((pod) => isTrue(pod, 'Ready')).length);
   }
 
-  /** The numbers of Pods by the value of a label of their nodes, the smallest first. */
+  /** Returns the number of Pods per value of a node label, smallest first. */
   #podsPer(label: string): string {
     const nodes = this.objects().filter(({ kind }) => kind === 'Node');
     const domains = Map.groupBy(nodes, ({ metadata }) => metadata.labels?.[label]);

@@ -1,7 +1,8 @@
 /**
- * The steps of a story. Each is taken on Kontiki and on Kubernetes at once, or on Kontiki alone beside a recording of Kubernetes.
- * In any text, '~' is the story's namespace and '~x' the name of its cluster-scoped object x, such as a node. 'uid of Kind/name' is
- * that object's uid.
+ * The steps of a scenario. Each step runs on Kontiki and Kubernetes at once, or on Kontiki alone against a recording of
+ * Kubernetes.
+ * In any string, '~' stands for the scenario's namespace and '~x' for the name of its cluster-scoped object x, such as
+ * a node. 'uid of Kind/name' stands for that object's uid.
  */
 import { API_VERSIONS, Cluster, pathOf, type Place, type Reply, type Seen, type Time } from './cluster.ts';
 import { differences, isAccepted, type Difference } from './differences.ts';
@@ -12,36 +13,36 @@ import { Side, type Measure, type View, type ViewOptions } from './side.ts';
 const POLL_MS = 250;
 /** A cluster has settled when nothing has changed for this long. */
 const QUIET_MS = 2_500;
-/** A new difference counts when nothing has changed for this long: one side may only be slower. */
+/** A new difference counts only after nothing has changed for this long, because one side may just be slower. */
 const PATIENCE_MS = 14_000;
 const SETTLE_MS_MAX = 90_000;
 
 export type NodeFields = Pick<NodeShape, 'labels' | 'capacity'> & { zone?: string } & Fields;
 
 export interface Story extends ViewOptions {
-  /** A public report of the behavior. */
+  /** A reference to a public report of the behavior. */
   from?: string;
-  /** By letter; by default one node, 'a'. */
+  /** The scenario's nodes, keyed by letter. Defaults to one node, 'a'. */
   nodes?: Record<string, NodeFields>;
   play(s: Steps): Promise<void>;
 }
 export type Stories = Record<string, Story>;
 
-/** What Kubernetes showed at each look of a story, and last its Events. */
+/** The state of Kubernetes at each comparison point of a scenario, followed by its Events. */
 export type Recording = Record<string, View>;
 
 export interface Stage {
   ours: Cluster;
   real: Cluster | Recording;
   namespace: string;
-  /** Accepted differences count too. */
+  /** Whether accepted differences are reported too. */
   all?: boolean;
 }
 
 export class Steps {
-  /** Each where it first showed. */
+  /** The differences found, each with the comparison point (`look`) at which it first appeared. */
   readonly found: (Difference & { look: string })[] = [];
-  /** Requests that both refused, and waits that timed out: often mistakes of the story. */
+  /** Requests that both sides rejected, and waits that timed out. These often indicate a bug in the scenario. */
   readonly remarks: string[] = [];
   readonly recording: Recording = {};
   readonly #name: string;
@@ -79,14 +80,14 @@ export class Steps {
     }
   }
 
-  /** A merge patch. */
+  /** Applies a merge patch to the target. */
   patch(target: Target, change: Fields, subresource?: string): Promise<void> {
     return this.#askEach('patch', target, (side, kind, place) =>
       side.cluster.patch(pathOf(kind, place, subresource), this.#fill(change, side)),
     );
   }
 
-  /** Gives the first container of a workload another image. */
+  /** Sets the image of a workload's first container. */
   setImage(target: Target, image: string): Promise<void> {
     const change = { spec: { template: { spec: { containers: [{ name: 'main', image }] } } } };
     return this.#askEach('set image', target, (side, kind, place) =>
@@ -111,7 +112,7 @@ export class Steps {
     });
   }
 
-  /** Puts Pods into a state of nodes.ts. */
+  /** Puts Pods into one of the states defined in nodes.ts. */
   setPods(target: Target, state: string): void {
     for (const side of this.#sides) {
       for (const pod of this.#find(side, target)) side.nodes.states.set(pod.metadata.uid, state);
@@ -127,7 +128,7 @@ export class Steps {
   }
 
   async addNode(letter: string, { zone, labels, capacity, ...spec }: NodeFields = {}): Promise<void> {
-    // A region of its own keeps the story's silent nodes from slowing the evictions of other stories.
+    // Each scenario has its own region, so that its unresponsive nodes do not slow the evictions of other scenarios.
     const own = { story: '~', 'topology.kubernetes.io/region': '~', 'topology.kubernetes.io/zone': zone, ...labels };
     const node = this.#fill({ labels: own, capacity, spec });
     await Promise.all(this.#sides.map(({ nodes }) => nodes.add(this.#fill(`~${letter}`), node)));
@@ -146,7 +147,9 @@ export class Steps {
     return this.#time.sleep(seconds * 1000);
   }
 
-  /** Waits until on both sides an object of the target passes the test; without a test, until there is none. */
+  /**
+   * Waits until an object of the target passes the test on both sides or, without a test, until no such object exists.
+   */
   async until(target: Target, test?: Test, seconds = 30): Promise<void> {
     const isLate = (side: Side) => (test ? !this.#find(side, target).some(test) : this.#find(side, target).length > 0);
     if (await this.#poll(() => !this.#sides.some(isLate), seconds * 1000)) return;
@@ -154,12 +157,15 @@ export class Steps {
     this.remarks.push(`${late.join(' and ')}: timed out waiting for ${nameOf(target)} ${String(test ?? 'to go')}`);
   }
 
-  /** Waits until both sides are quiet and alike, or have been quiet for so long that neither is merely slower. */
+  /** Waits until both sides are idle and equal, or have been idle so long that neither is merely slower. */
   async settle(): Promise<void> {
     await this.#settle(() => (this.#real ? differences(this.#real.view(), this.#ours.view()) : []));
   }
 
-  /** Settles and compares the objects, and the given measures of what happened since the last look. */
+  /**
+   * Waits for both sides to settle, then compares their objects and the given measures of the Pod history since the
+   * last comparison.
+   */
   async look(title: string, ...measures: Measure[]): Promise<void> {
     const look = `${Object.keys(this.recording).length + 1} ${title}`;
     const real = () => this.#real?.view(measures) ?? this.#recorded(look);
@@ -179,7 +185,10 @@ export class Steps {
     this.recording['Events'] = real();
   }
 
-  /** Removes what the story has made. The emptied namespace stays: deleting one costs more than most stories do. */
+  /**
+   * Deletes the objects that the scenario created. The empty namespace is kept, because deleting one takes longer than
+   * most scenarios.
+   */
   async clear(): Promise<void> {
     const isMade = ({ kind, metadata }: Seen) =>
       !/^(Namespace|ServiceAccount|Pod)$/.test(kind) && metadata.name !== 'kube-root-ca.crt';

@@ -1,4 +1,4 @@
-/** All stories, and how one is played. */
+/** The list of all scenarios, and the function that runs one. */
 import { deployments } from './cases/deployments.ts';
 import { jobs } from './cases/jobs.ts';
 import { nodes } from './cases/nodes.ts';
@@ -24,7 +24,7 @@ export const STORIES: Stories = {
   ...volumes,
 };
 
-/** Defines the kind Widget, and follows all kinds. */
+/** Defines the custom kind Widget and starts watching all kinds. */
 export async function prepare(cluster: Cluster): Promise<void> {
   const scale = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
   const widgets = definition('Widget', 'stories.example', { subresources: { status: {}, scale } });
@@ -35,7 +35,7 @@ export async function prepare(cluster: Cluster): Promise<void> {
   await Promise.all(kinds.map((kind) => cluster.follow(kind)));
 }
 
-/** A cordoned stand-in for Kontiki's own node: the scheduler's messages count all nodes. */
+/** Adds a cordoned node that matches Kontiki's own node, because the scheduler's messages count all nodes. */
 export const addIdleNode = (cluster: Cluster, name: string): Promise<void> =>
   new SimulatedNodes(cluster).add(name, {
     labels: { story: 'none', 'node-role.kubernetes.io/control-plane': '' },

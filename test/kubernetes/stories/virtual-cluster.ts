@@ -1,4 +1,4 @@
-/** Kontiki's API server, controllers and scheduler in one process and in virtual time, for stories. */
+/** Kontiki's API server, controllers and scheduler in one process and in virtual time, for running scenarios. */
 import { createControllers } from '#actors/controllers/controllers.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { pause } from '#src/base/loop.ts';
@@ -9,7 +9,10 @@ import type { Connection } from '../connection.ts';
 import { Cluster } from './cluster.ts';
 import { addIdleNode, prepare } from './stories.ts';
 
-/** Stands for the network. Without it a story's next request would come before any controller has seen the last one. */
+/**
+ * The simulated network latency. Without it, a scenario's next request would arrive before any controller had seen the
+ * previous one.
+ */
 const LATENCY_MS = 5;
 
 export interface VirtualCluster {

@@ -1,4 +1,7 @@
-/** Policies, Pod security, limits and quotas. Each policy is bound to the namespace of its case. */
+/**
+ * Cases for admission policies, Pod Security, LimitRanges and quotas. Each policy is bound to the namespace of its
+ * case.
+ */
 import { get, merge, post, remove, type Case, type Fields } from '../case.ts';
 import { configMap, inside, pod, workload } from '../objects.ts';
 

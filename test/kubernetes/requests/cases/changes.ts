@@ -1,4 +1,6 @@
-/** Each field of each built-in kind is changed and removed after its creation: which may not be? */
+/**
+ * Cases that change and remove each field of each built-in kind after creation, to compare which fields are immutable.
+ */
 import type { Case, Json } from '../case.ts';
 import { changes } from '../fields.ts';
 import { KINDS } from '../objects.ts';

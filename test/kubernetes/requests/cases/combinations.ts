@@ -1,4 +1,7 @@
-/** Fields that are valid alone and may not be together, in kinds other than Pods and definitions. */
+/**
+ * Cases for fields that are valid alone but may be invalid together, in kinds other than Pods and
+ * CustomResourceDefinitions.
+ */
 import { merge, post, tries, type Case, type Fields } from '../case.ts';
 import { inside, pod, workload } from '../objects.ts';
 

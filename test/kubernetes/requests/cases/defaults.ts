@@ -1,4 +1,7 @@
-/** Every built-in kind, with few and with many fields: the same defaults, and are both accepted? */
+/**
+ * Cases that create every built-in kind with few and with many fields, to check that both servers accept it and apply
+ * the same defaults.
+ */
 import type { Json } from '../case.ts';
 import { KINDS } from '../objects.ts';
 

@@ -1,4 +1,7 @@
-/** The life of custom resources: schemas that operators ship, pruning, defaults, rules, versions and subresources. */
+/**
+ * Cases for the lifecycle of custom resources: schemas that operators ship, pruning, defaults, validation rules,
+ * versions and subresources.
+ */
 import { apply, get, merge, post, put, remove, strategic, type Case, type Fields, type Json } from '../case.ts';
 import { boat, boats, define, definition, DEFINITIONS, version } from '../objects.ts';
 

@@ -1,4 +1,4 @@
-/** Owners, finalizers and what the collector does with them. */
+/** Cases for owner references, finalizers and the garbage collector. */
 import { apply, get, merge, post, put, remove, type Case, type Fields } from '../case.ts';
 import { configMap, inside, pod } from '../objects.ts';
 

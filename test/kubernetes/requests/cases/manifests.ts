@@ -1,4 +1,4 @@
-/** Odd forms that manifests and charts really have, and that Kubernetes takes. */
+/** Cases for unusual forms that occur in real manifests and charts and that Kubernetes accepts. */
 import { post, type Case, type Fields } from '../case.ts';
 import { configMap, inside, pod, workload } from '../objects.ts';
 

@@ -1,4 +1,4 @@
-/** Fields of a Pod that are valid alone and may not be together, and changes of a stored Pod. */
+/** Cases for Pod fields that are valid alone but may be invalid together, and for updates of an existing Pod. */
 import { post, strategic, tries, type Case, type Fields } from '../case.ts';
 import { inside, pod, workload } from '../objects.ts';
 

@@ -1,4 +1,6 @@
-/** Keywords of a schema that may not be together, the formats of strings, and the estimated cost of rules. */
+/**
+ * Cases for CRD schemas: keywords that cannot be combined, string formats, and the estimated cost of validation rules.
+ */
 import { apply, merge, post, tries, type Case, type Fields, type Json } from '../case.ts';
 import { boat, boats, define, definition, DEFINITIONS, version } from '../objects.ts';
 
@@ -93,7 +95,7 @@ const ROOTS: Fields[] = [
   object({}, rules("self.metadata.namespace == 'a'")),
 ];
 
-/** Forms that generators of definitions write. */
+/** Schema forms that CRD generators produce. */
 const GENERATED: Fields[] = [
   text,
   { ...EITHER, anyOf: [integer, text], maxLength: 9, ...rules("type(self) == int ? self > 0 : self.endsWith('%')") },
@@ -150,7 +152,7 @@ const LOWER = "self.matches('^[a-z]+$')";
 const listsOf = (sizes: number[]) =>
   object(Object.fromEntries(sizes.map((maxItems, at) => [`p${at}`, list({ ...text, ...rules(LOWER) }, { maxItems })])));
 
-/** Most stand in pairs, just below and just above a limit. */
+/** Schemas for the rule cost limits. Most come in pairs, just below and just above a limit. */
 const COSTS: Fields[] = [
   text,
   list(object({ name: text }), rules(UNIQUE)),

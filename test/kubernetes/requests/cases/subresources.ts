@@ -1,4 +1,7 @@
-/** Subresources as autoscalers, schedulers, drains and debuggers use them. The node `nowhere` does not exist, so no Pod runs. */
+/**
+ * Cases for subresources as autoscalers, schedulers, drains and debuggers use them. The node `nowhere` does not exist,
+ * so no Pod runs.
+ */
 import {
   apply,
   get,

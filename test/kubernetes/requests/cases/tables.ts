@@ -1,4 +1,4 @@
-/** What `kubectl get` prints for each kind: the same columns and cells? */
+/** Cases that check that `kubectl get` prints the same columns and cells for each kind. */
 import { get, post, type Case } from '../case.ts';
 import { KINDS } from '../objects.ts';
 

@@ -1,4 +1,7 @@
-/** Rules that one wrong field cannot show: those that relate two fields, and those of parts that objects.ts does not have. */
+/**
+ * Cases for validation rules that a single wrong field cannot trigger: rules that relate two fields, and rules of
+ * nested structures that objects.ts lacks.
+ */
 import { merge, post, tries, type Case, type Fields } from '../case.ts';
 import { DEFINITIONS, definition, inside, pod, version, workload } from '../objects.ts';
 

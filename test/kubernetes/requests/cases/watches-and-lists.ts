@@ -1,4 +1,4 @@
-/** What informers depend on: versions of lists, pages, selectors, and the events of watches. */
+/** Cases for the behaviour that informers depend on: list resourceVersions, pagination, selectors and watch events. */
 import { get, merge, post, remove, type Case, type Fields, type Json } from '../case.ts';
 import { configMap, inside, pod } from '../objects.ts';
 

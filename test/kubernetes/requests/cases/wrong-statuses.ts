@@ -1,4 +1,7 @@
-/** Odd values in each field of each status: the same ones refused, with the same reasons? */
+/**
+ * Cases that put unusual values in each status field, to check that both servers reject the same ones for the same
+ * reasons.
+ */
 import type { Case, Json } from '../case.ts';
 import { wrongStatuses } from '../fields.ts';
 import { KINDS } from '../objects.ts';

@@ -1,4 +1,4 @@
-/** Deployments, ReplicaSets and ReplicationControllers. */
+/** Scenarios for Deployments, ReplicaSets and ReplicationControllers. */
 import type { Seen } from '../cluster.ts';
 import {
   app,

@@ -1,4 +1,4 @@
-/** Jobs and CronJobs. */
+/** Scenarios for Jobs and CronJobs. */
 import {
   atIndex,
   cronJob,
@@ -31,9 +31,9 @@ const lastRanAgo = (s: Steps, days: number) =>
     { status: { lastScheduleTime: new Date(s.now().getTime() - days * 86_400_000).toISOString() } },
     'status',
   );
-/** Leaves time for a look before the next minute begins. */
+/** Waits until just after the next full minute, which leaves time for a comparison before the following minute. */
 const earlyInNextMinute = (s: Steps) => s.wait(63 - s.now().getSeconds());
-/** Once a day, at a time that is far from now. */
+/** A daily cron schedule whose time is far from now. */
 const daily = (s: Steps) => `0 ${(s.now().getUTCHours() + 12) % 24} * * *`;
 
 export const jobs: Stories = {

@@ -1,4 +1,4 @@
-/** Nodes that fail, and taints. */
+/** Scenarios for node failures and taints. */
 import type { Seen } from '../cluster.ts';
 import { daemonSet, deployment, HOST, job, nodesWith, on, pod, pods, service, statefulSet, taint } from '../make.ts';
 import { isTrue } from '../nodes.ts';

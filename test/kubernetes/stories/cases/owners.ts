@@ -1,4 +1,4 @@
-/** Garbage collection, namespaces, quotas, and the small controllers. */
+/** Scenarios for garbage collection, namespaces, quotas and the small controllers. */
 import {
   claim,
   configMap,

@@ -1,4 +1,4 @@
-/** Placement, preemption, and what the scheduler says of Pods that do not fit. */
+/** Scenarios for scheduling, preemption, and the scheduler's messages about Pods that do not fit. */
 import {
   app,
   budget,

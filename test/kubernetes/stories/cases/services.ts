@@ -1,4 +1,4 @@
-/** EndpointSlices, Endpoints, and budgets of disruptions. */
+/** Scenarios for EndpointSlices, Endpoints and PodDisruptionBudgets. */
 import {
   app,
   budget,

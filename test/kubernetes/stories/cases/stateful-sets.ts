@@ -1,4 +1,4 @@
-/** StatefulSets and DaemonSets. */
+/** Scenarios for StatefulSets and DaemonSets. */
 import {
   claim,
   configMap,
@@ -93,7 +93,7 @@ export const statefulSets: Stories = {
   'statefulset-pod-lost-in-bad-rollout': {
     from: 'kubernetes/kubernetes#70442, kubernetes/website#37203',
     async play(s) {
-      // As most charts write it: the type, and nothing else.
+      // Set only the type of the update strategy, as most charts do.
       await s.create(statefulSet('db', { replicas: 3, updateStrategy: { type: 'RollingUpdate' } }));
       await s.settle();
       await s.setImage(DB, 'restarts:5');

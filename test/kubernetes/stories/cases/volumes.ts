@@ -1,4 +1,4 @@
-/** Claims and volumes: binding, protection, and their part in scheduling. */
+/** Scenarios for PersistentVolumeClaims and PersistentVolumes: binding, protection, and their effect on scheduling. */
 import type { Seen } from '../cluster.ts';
 import { claim, HOST, mounts, nodesWith, object, pod, storageClass, volume, withMeta, ZONE } from '../make.ts';
 import type { Stories } from '../steps.ts';
