@@ -1,4 +1,4 @@
-/** What is made of results: intervals, verdicts, tables and the page. */
+/** Tests of how experiment results are presented: confidence intervals, verdicts, tables and the HTML report. */
 import test from 'ava';
 import { pdfOf, svgOf } from '#src/lab/drawing.ts';
 import type { Experiment, Outcome, Run, Variant } from '#src/lab/experiment.ts';
@@ -19,7 +19,9 @@ import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 const subject = { settings: LAB_SETTINGS, mutations: [], nodeFaults: [], locate: (path: string) => path };
 const experimentOf = (text: string): Experiment => readExperiment('test.yaml', text, subject);
 
-/** `quick` is 10 ms better than `today` in each pair, while the seeds differ by hundreds. */
+/**
+ * Builds results in which `quick` is 10 ms better than `today` for each seed, while the seeds differ by hundreds of ms.
+ */
 function resultsOf(
   experiment: Experiment,
   ending: (variant: Variant) => Outcome['ending'] = () => 'measured',
@@ -44,7 +46,7 @@ function resultsOf(
   return { experiment, outcomes, version: '1', tookMs: 5, cases: {} };
 }
 
-test("Student's t and quantiles are those of the tables", (t) => {
+test('student975, quantile and interval95 match published values', (t) => {
   for (const [degrees, want] of [
     [1, 12.706],
     [2, 4.303],
@@ -57,12 +59,12 @@ test("Student's t and quantiles are those of the tables", (t) => {
     t.true(Math.abs(student975(degrees) - want) < 0.012, `${degrees}: ${student975(degrees)}`);
   t.is(quantile([1, 2, 3, 4], 0.5), 2.5);
   t.is(quantile([], 0.5), NaN);
-  // Gosset's own example of sleep: mean 1.58, 0.70 to 2.46.
+  // Gosset's own sleep data: the mean is 1.58, with an interval from 0.70 to 2.46.
   const { low, high } = interval95([1.2, 2.4, 1.3, 1.3, 0, 1, 1.8, 0.8, 4.6, 1.4]);
   t.deepEqual([low.toFixed(2), high.toFixed(2)], ['0.70', '2.46']);
 });
 
-test('pairs tell apart what means do not', (t) => {
+test('a paired comparison detects a difference between variants that the spread between seeds would hide', (t) => {
   const experiment = experimentOf(`
 variants: [{ name: today }, { name: quick, settings: { electionMs: 100 } }]
 expect:
@@ -80,7 +82,7 @@ expect:
   t.false(isAsExpected(results));
 });
 
-test('many values of one run tell no more than the run, and a few equal ones nothing', (t) => {
+test('many samples from one run count as one run, and too few runs give no verdict', (t) => {
   // Two runs that differ by 10, with any number of values in each.
   const { mean, low, high, count } = grouped95([Array<number>(100).fill(10), Array<number>(100).fill(20)]);
   const runs = interval95([10, 20]);
@@ -91,7 +93,7 @@ test('many values of one run tell no more than the run, and a few equal ones not
   t.deepEqual([0.0012, 0.25, 3, 12.34].map(tell), ['0.0012', '0.25', '3', '12.3']);
 });
 
-test('the table has units and intervals; the file for other programs how many values there were', (t) => {
+test('the results table shows units and intervals, and the CSV has the number of samples', (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
   const [head, row] = rowsOf(results);
   t.deepEqual(head?.slice(2, 5), ['UNIT', 'MEAN', '95 % INTERVAL']);
@@ -102,7 +104,7 @@ test('the table has units and intervals; the file for other programs how many va
   t.regex(first ?? '', /,1$/);
 });
 
-test('a variant that is unsafe has a verdict and no figures', (t) => {
+test('an unsafe variant is reported with a verdict and a replay command instead of measurements', (t) => {
   const experiment = experimentOf('variants: [{ name: today }, { name: wrong }]');
   const results = resultsOf(experiment, ({ name }) => (name === 'wrong' ? 'unsafe' : 'measured'));
   t.false(rowsOf(results).some(([name]) => name === 'wrong'));
@@ -116,7 +118,7 @@ test('a variant that is unsafe has a verdict and no figures', (t) => {
   t.regex(rows.find((row) => row.startsWith('wrong')) ?? '', /,unsafe,w,1,+$/);
 });
 
-test('what the figures leave out is told beside them', (t) => {
+test('the verdict reports missed faults and unanswered writes, which the measurements leave out', (t) => {
   const results = resultsOf(experimentOf('measures: [writeMs]'));
   for (const { values } of results.outcomes) Object.assign(values, { writes: 10, unknownWrites: 1, missedFaults: 2 });
   const lines = verdictLines(results).join('\n');
@@ -124,7 +126,7 @@ test('what the figures leave out is told beside them', (t) => {
   t.regex(lines, /writes without an answer, which are not in writeMs: 12/);
 });
 
-test('what came to nothing is told: faults, measures, writes, pairs, and a file without runs', (t) => {
+test('the lab reports faults that never happen, measures without values, unpaired seeds and an experiment without runs', (t) => {
   const nothing = `
 measures: [writeMs, replacedMs]
 load: { writesPerSecond: 10 }
@@ -149,7 +151,7 @@ faults: [{ at: 3s, kill: leader }, { every: 4s, pause: any }, { at: 1s, kill: n1
   t.notThrows(() => new Campaign(experimentOf('seeds: 0\nsafety: { seeds: 1 }')).requireRuns());
 });
 
-test('the page needs no network, and takes nothing for its own markup', (t) => {
+test('the HTML report loads nothing from the network and escapes text from the experiment', (t) => {
   const experiment = experimentOf(`
 name: <script>alert(1)</script>
 vary: { electionMs: [100, 200], electionSpread: [0.5, 1] }
@@ -165,7 +167,7 @@ vary: { electionMs: [100, 200], electionSpread: [0.5, 1] }
   t.notRegex(nodes, /nobody led/);
 });
 
-test('without expectations nothing is as expected; leaders and the machine stand beside the figures', (t) => {
+test('the report makes no claim about expectations when there are none, and lists the leaders and the machine with the results', (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
   t.notRegex(reportOf(results, { again: '', source: '' }), /s expected/);
   for (const one of results.outcomes)
@@ -197,7 +199,7 @@ test('without expectations nothing is as expected; leaders and the machine stand
   t.is(rows.filter((row) => row.includes(',failoverMs,ms,')).length, 12);
 });
 
-test('a field that varies in numbers is drawn as a curve with intervals, as SVG and as PDF', (t) => {
+test('a varied numeric setting is drawn as a curve with intervals, as SVG and as PDF', (t) => {
   const results = resultsOf(
     experimentOf('vary: { electionMs: [100, 200, 400], disk.sync: [1ms, 9ms] }\nmeasures: [failoverMs]'),
   );
@@ -208,7 +210,7 @@ test('a field that varies in numbers is drawn as a curve with intervals, as SVG 
   t.is((svg.match(/<circle/g) ?? []).length, 6);
   t.regex(svg, /electionMs \(ms\).*failoverMs \(ms\).*disk\.sync=1ms/);
   const pdf = Buffer.from(pdfOf(curve!)).toString('latin1');
-  // The table at the end says where each object begins.
+  // The PDF's xref table at the end gives the offset of each object.
   const table = [...pdf.matchAll(/^(\d{10}) 00000 n $/gm)].map(([, offset]) => Number(offset));
   t.deepEqual(
     table.map((offset) => pdf.slice(offset).slice(0, 7)),
@@ -218,7 +220,7 @@ test('a field that varies in numbers is drawn as a curve with intervals, as SVG 
   t.is(Number(/\/Length (\d+)/.exec(pdf)?.[1]), /stream\n([^]*?)\nendstream/.exec(pdf)?.[1]?.length ?? 0);
 });
 
-test('the file of a figure says what it shows, and its lines differ without colour', (t) => {
+test('each figure file is labelled with what it shows, and its lines can be told apart without colour', (t) => {
   const results = resultsOf(experimentOf('vary: { electionMs: [2, 3, 4, 5, 6, 7, 8, 9] }\nmeasures: [failoverMs]'));
   const files = figureFilesOf(results);
   t.deepEqual(
@@ -291,12 +293,12 @@ const ACCOUNTS: [string, Omit<Account, 'fromMs' | 'toMs'>, Partial<Reigns>][] = 
   ],
 ];
 for (const [what, account, wanted] of ACCOUNTS)
-  test(`gaps of real processes: ${what}`, (t) => {
+  test(`reignsIn computes leadership gaps from the reports of real processes: ${what}`, (t) => {
     t.like(reignsIn({ ...account, fromMs: 0, toMs: 5000 }), wanted);
   });
 
-test('what counts does not hang on how many play, nor on who is quicker', (t) => {
-  /** Always so many runs are under way; the one that began last ends first. */
+test("a campaign's results do not depend on the number of workers or on the order in which runs finish", (t) => {
+  /** Keeps `workers` runs in progress at all times; the run that started last finishes first. */
   const played = (workers: number): Campaign => {
     const experiment = experimentOf(`
 variants: [{ name: today }, { name: quick }, { name: wrong }]
@@ -337,7 +339,7 @@ measures: [failoverMs]
   }
 });
 
-test('results of before and after a change become pairs; of other worlds they do not', (t) => {
+test('merged pairs the results from before and after a change, and rejects results from different worlds', (t) => {
   const results = resultsOf(experimentOf('variants: [{ name: today }]'));
   const both = merged([
     { name: 'before', results },
@@ -360,7 +362,7 @@ test('results of before and after a change become pairs; of other worlds they do
   );
 });
 
-test('a trace shows a message where it is sent and where it arrives', (t) => {
+test('a trace shows each message both where it is sent and where it arrives', (t) => {
   const trace: RunTrace = {
     format: 'kontiki-trace-1',
     title: 'a </script> title',
@@ -380,7 +382,7 @@ test('a trace shows a message where it is sent and where it arrives', (t) => {
   t.is((tracePage(trace).match(/<\/script>/g) ?? []).length, 1);
 });
 
-test('one walks through a trace in both directions, from fault to fault, and begins at the verdict', (t) => {
+test('the trace viewer starts at the verdict and steps forwards, backwards and from fault to fault', (t) => {
   const trace: RunTrace = {
     format: 'kontiki-trace-1',
     title: 'a run',
@@ -414,7 +416,7 @@ test('one walks through a trace in both directions, from fault to fault, and beg
   t.false(walk.press('q'));
 });
 
-test('the file that lab init writes is an experiment', (t) => {
+test('the starter file that `lab init` writes is a valid experiment', (t) => {
   const { variants, world } = experimentOf(starterFile('my-rules.ts'));
   t.deepEqual(
     variants.map(({ rules }) => rules),

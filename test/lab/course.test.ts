@@ -1,4 +1,7 @@
-/** What lecturers and reviewers do: exercises with hidden mistakes, a folder of hand-ins, and archives that play elsewhere. */
+/**
+ * Tests of the lab's features for lecturers and reviewers: exercises with hidden bugs, grading a folder of submissions,
+ * and archives that replay on another machine.
+ */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +20,7 @@ function folder(t: { teardown: (act: () => void) => void }): string {
   return path;
 }
 
-test('a seed gives each program a mistake without a name, or none', (t) => {
+test('an exercise seed assigns each program a distinct hidden bug or none, and the starter file does not name the bugs', (t) => {
   for (let seed = 1; seed <= 50; seed += 1) {
     const programs = LETTERS.map((letter) => programOf(seed, letter));
     const wrong = programs.filter((one) => one > 0);
@@ -34,7 +37,7 @@ test('a seed gives each program a mistake without a name, or none', (t) => {
   }
 });
 
-test('a folder of hand-ins is graded, whatever is in it', async (t) => {
+test('a folder of submissions is graded even if some are incomplete, malformed or empty', async (t) => {
   const path = folder(t);
   const answers = LETTERS.map((letter) => `${letter}: ${programOf(4, letter)}`);
   writeFileSync(join(path, 'ada.yaml'), answers.join('\n'));
@@ -51,18 +54,21 @@ test('a folder of hand-ins is graded, whatever is in it', async (t) => {
   await t.throwsAsync(courseCommand(['programs', '--grade', join(path, 'dan')]), { message: /has no submissions/ });
 });
 
-test.serial('a protocol that decides nothing fails the first trial, and is told so', async (t) => {
-  const path = folder(t);
-  const raft = EXERCISES.find(({ name }) => name === 'raft');
-  writeFileSync(join(path, 'raft.ts'), raft?.starter(1)['raft.ts'] ?? '');
-  const findings = (await raft?.judge(join(path, 'raft.ts'), 1)) ?? [];
-  t.regex(findings[0]?.text ?? '', /^While nothing fails: no write was acknowledged/);
-  t.deepEqual([findings.length, findings.filter(({ passed }) => passed).length], [5, 0]);
-});
+test.serial(
+  'a submitted protocol that commits nothing fails the first check, with a message that says so',
+  async (t) => {
+    const path = folder(t);
+    const raft = EXERCISES.find(({ name }) => name === 'raft');
+    writeFileSync(join(path, 'raft.ts'), raft?.starter(1)['raft.ts'] ?? '');
+    const findings = (await raft?.judge(join(path, 'raft.ts'), 1)) ?? [];
+    t.regex(findings[0]?.text ?? '', /^While nothing fails: no write was acknowledged/);
+    t.deepEqual([findings.length, findings.filter(({ passed }) => passed).length], [5, 0]);
+  },
+);
 
-// The starter of `raft` is judged above. That of `elections` takes 28 runs.
+// The starter of `raft` is checked above. The starter of `elections` takes 28 runs, so only long test runs check it.
 for (const name of ['programs', ...(isLong ? ['elections'] : [])])
-  test.serial(`the starter of ${name} earns no points`, async (t) => {
+  test.serial(`the unchanged starter file of the exercise ${name} earns no points`, async (t) => {
     const exercise = EXERCISES.find((one) => one.name === name)!;
     const path = join(folder(t), exercise.file);
     writeFileSync(path, exercise.starter(1)[exercise.file] ?? '');
@@ -74,27 +80,30 @@ for (const name of ['programs', ...(isLong ? ['elections'] : [])])
     );
   });
 
-test.serial('an archive plays elsewhere, and a run that differs is told', async (t) => {
-  const path = folder(t);
-  // To start a worker costs more than these runs.
-  const one = ['--workers', '1'];
-  const [file, json, archive] = ['few.yaml', 'few.json', 'few.tar.gz'].map((name) => join(path, name));
-  writeFileSync(join(path, 'wait.ts'), 'export const ticks = 9;\n');
-  writeFileSync(
-    join(path, 'rules.ts'),
-    "import { ticks } from './wait.ts';\nexport default { electionWait: ({ randomBelow }) => ticks + randomBelow(20) };\n",
-  );
-  writeFileSync(
-    file!,
-    `duration: 1s\nfaults: [{ at: 200ms, kill: leader }]\nrules: ${path}/rules.ts\nsafety: { seeds: 0 }\nseeds: 2\n`,
-  );
-  t.is(await labCommand(['run', file!, ...one, '--quiet', '--json', json!, '--figures', join(path, 'figures')]), 0);
-  t.true(existsSync(join(path, 'figures/leaderlessMs.pdf')));
-  t.is(await labCommand(['pack', json!, '--output', archive!]), 0);
-  // The reviewer has nothing but the archive.
-  for (const name of ['few.yaml', 'rules.ts', 'wait.ts']) rmSync(join(path, name));
-  t.is(await labCommand(['verify', archive!, ...one]), 0);
-  await t.throwsAsync(labCommand(['pack', json!]), { message: /few\.yaml has changed since/ });
-  writeFileSync(archive!, 'x');
-  await t.throwsAsync(labCommand(['verify', archive!]), { message: /few\.tar\.gz cannot be read/ });
-});
+test.serial(
+  '`lab verify` replays a packed archive without the original files, and reports a run that differs',
+  async (t) => {
+    const path = folder(t);
+    // Use one worker, because starting another costs more than these runs.
+    const one = ['--workers', '1'];
+    const [file, json, archive] = ['few.yaml', 'few.json', 'few.tar.gz'].map((name) => join(path, name));
+    writeFileSync(join(path, 'wait.ts'), 'export const ticks = 9;\n');
+    writeFileSync(
+      join(path, 'rules.ts'),
+      "import { ticks } from './wait.ts';\nexport default { electionWait: ({ randomBelow }) => ticks + randomBelow(20) };\n",
+    );
+    writeFileSync(
+      file!,
+      `duration: 1s\nfaults: [{ at: 200ms, kill: leader }]\nrules: ${path}/rules.ts\nsafety: { seeds: 0 }\nseeds: 2\n`,
+    );
+    t.is(await labCommand(['run', file!, ...one, '--quiet', '--json', json!, '--figures', join(path, 'figures')]), 0);
+    t.true(existsSync(join(path, 'figures/leaderlessMs.pdf')));
+    t.is(await labCommand(['pack', json!, '--output', archive!]), 0);
+    // The reviewer has nothing but the archive.
+    for (const name of ['few.yaml', 'rules.ts', 'wait.ts']) rmSync(join(path, name));
+    t.is(await labCommand(['verify', archive!, ...one]), 0);
+    await t.throwsAsync(labCommand(['pack', json!]), { message: /few\.yaml has changed since/ });
+    writeFileSync(archive!, 'x');
+    await t.throwsAsync(labCommand(['verify', archive!]), { message: /few\.tar\.gz cannot be read/ });
+  },
+);

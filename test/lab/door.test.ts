@@ -1,4 +1,7 @@
-/** Faults of experiments on real processes: they hold while their lease does, and a node without one notices nothing. */
+/**
+ * Tests of the faults that experiments inject into real processes: a fault lasts as long as its lease, and a node
+ * without a lease is unaffected.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,7 +29,7 @@ function room(t: { teardown: (act: () => void) => void }) {
   return { data, leases, give };
 }
 
-test('a disk is full while the lease lasts, and has space again without anybody', async (t) => {
+test('a full-disk fault fails writes while its lease lasts, and ends by itself when the lease expires', async (t) => {
   const { data, leases, give } = room(t);
   const disk = withFaultyDisk(createDisk(data), leases);
   const file = await disk.open('log', { create: true });
@@ -42,7 +45,7 @@ test('a disk is full while the lease lasts, and has space again without anybody'
   await file.close();
 });
 
-test('what is sent over a way that is cut arrives in order once it is open', async (t) => {
+test('frames sent over a cut link arrive in order once the cut ends', async (t) => {
   const { leases, give } = room(t);
   const arrived: number[] = [];
   const link = {
@@ -61,7 +64,7 @@ test('what is sent over a way that is cut arrives in order once it is open', asy
   await until(() => leases.find('mute', 'n2') !== undefined);
   const frame = new Uint8Array([2]);
   faulty.send(frame);
-  // The bytes are the sender's again.
+  // The sender may reuse the buffer after send returns.
   frame[0] = 9;
   t.deepEqual(arrived, [1]);
   t.is(leases.find('mute', 'n3'), undefined);
@@ -71,7 +74,7 @@ test('what is sent over a way that is cut arrives in order once it is open', asy
   t.deepEqual(arrived, [1, 2, 3]);
 });
 
-test('a node says which faults it has felt, once each', async (t) => {
+test('a node records each fault that affected it exactly once', async (t) => {
   const { data, leases, give } = room(t);
   give({ kind: 'full-disk', id: 7 }, 60_000);
   await until(() => leases.find('full-disk') !== undefined);

@@ -1,4 +1,7 @@
-/** The experiments that come with the program: each is read, and played in a short form that ends as it says. */
+/**
+ * Tests of the experiments shipped with Kontiki: each file is parsed, and a shortened run of it must give the expected
+ * verdicts.
+ */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
@@ -13,22 +16,25 @@ const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import
 const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
   (path) => path.endsWith('.yaml') && !/^(operators|first-operator|controllers)\//.test(path),
 );
-/** What shows something wrong does so here, too. */
+/**
+ * The expected verdicts of the experiments that demonstrate a failure. Their shortened runs must fail in the same way.
+ */
 const VERDICTS: Record<string, Record<string, string>> = {
   'wrong-on-purpose.yaml': { 'trusting-leader': 'unsafe' },
 };
 const DURATION_MS_MAX = 1500;
 
 for (const file of files)
-  test.serial(`${file} runs`, async (t) => {
+  test.serial(`the shipped experiment ${file} runs with the expected verdicts`, async (t) => {
     const whole = await experimentFrom(`${folder}${file}`);
     const { world, safety, seeds } = whole;
-    // Clusters take some seconds of the processor to find together: `npm run test:long` plays them (test/lab/sim/sites.test.ts).
+    // Clusters take several CPU seconds to form a federation, so only `npm run test:long` runs them
+    // (test/lab/sim/sites.test.ts).
     if (world.tier === 'federation') {
       t.true(whole.variants.length > 1);
       return;
     }
-    // Whole nodes take a second of the processor each: one variant shows that the file plays.
+    // Each full node costs a CPU second, so run only one variant, which is enough to show that the file works.
     const inShort = (one: World): World => ({ ...one, durationMs: Math.min(DURATION_MS_MAX, one.durationMs) });
     const variants = (world.tier === 'nodes' ? whole.variants.slice(-1) : whole.variants).map((variant) =>
       variant.world === undefined ? variant : { ...variant, world: inShort(variant.world) },

@@ -1,4 +1,4 @@
-/** An experiment's file: what it means, and what is said of its mistakes. */
+/** Tests of parsing an experiment file: what it means, and how its errors are reported. */
 import test from 'ava';
 import { requireLocal } from '#src/cli/lab/local.ts';
 import { faultsOf, linkConditionsOf } from '#src/lab/chance.ts';
@@ -20,7 +20,7 @@ const subject: Subject = {
 };
 const read = (text: string) => readExperiment('e.yaml', text, subject);
 
-test('what is left out has a value; two axes make every combination', (t) => {
+test('omitted experiment fields get defaults, and two `vary` axes produce every combination', (t) => {
   const { name, variants, seeds, world } = read('vary: { electionMs: [100, 200], rules: [today, ./there.ts] }');
   t.is(name, 'e');
   t.deepEqual(seeds, { first: 1, count: 20 });
@@ -36,7 +36,7 @@ test('what is left out has a value; two axes make every combination', (t) => {
   );
 });
 
-test('the victims of faults in a federation are its sites', (t) => {
+test('in a federation experiment, faults target sites', (t) => {
   const { world } = read('tier: federation\nsites: { a: 3, b: 1 }\nfaults: [{ at: 1s, power: b }]');
   t.deepEqual(world.sites, [
     { name: 'a', nodes: 3 },
@@ -45,7 +45,7 @@ test('the victims of faults in a federation are its sites', (t) => {
   t.deepEqual(world.faults[0]?.victims, ['b']);
 });
 
-test('a fault that does not say how long it lasts leaves its seed a moment to draw', (t) => {
+test('a repeating fault without a duration lasts half its period by default', (t) => {
   const { faults } = read('faults: [{ every: 1s, kill: leader }, { every: 2s, kill: leader }]').world;
   t.deepEqual(
     faults.map(({ lastsMs }) => lastsMs),
@@ -53,7 +53,7 @@ test('a fault that does not say how long it lasts leaves its seed a moment to dr
   );
 });
 
-test('every field of the world varies, by its name or by the name of a part, and a map names its values', (t) => {
+test('`vary` accepts any world field or dotted subfield, and a map gives names to its values', (t) => {
   const { variants, world } = read(`
 vary:
   members: [3, 5]
@@ -81,7 +81,7 @@ network: { loss: 0.1 }
   );
 });
 
-test('a partition is a cut between all that share no group', (t) => {
+test('a `split` or `bridge` fault cuts every pair of members that share no group', (t) => {
   const cuts = (fault: string): string[] =>
     faultsOf(read(`members: 4\nfaults: [{ at: 1s, ${fault} }]`).world, 1).map(
       ({ kind, victims }) => `${kind} ${victims.join(' ')}`,
@@ -91,7 +91,7 @@ test('a partition is a cut between all that share no group', (t) => {
   t.deepEqual(cuts('bridge: n2'), ['cut n1 n4', 'cut n3 n4']);
 });
 
-test('delays are as they are described, and single links differ', (t) => {
+test('link delays follow the configured distribution, and individual links can override it', (t) => {
   const delays = (text: string, to = 1): number[] => {
     const conditions = linkConditionsOf(read(`network: ${text}`).world, 7);
     return Array.from({ length: 4000 }, (_, i) => conditions.delayMs(0, to, i)).sort((a, b) => a - b);
@@ -159,13 +159,13 @@ const MISTAKES: [string, string, RegExp][] = [
   ['a list for a map', 'load: [1]', /load: is \[1\]; it must hold fields/],
 ];
 for (const [what, text, message] of MISTAKES)
-  test(`${what} is told with its line and field`, (t) => {
+  test(`in an experiment file, ${what} is reported with its line and field`, (t) => {
     const error = t.throws(() => read(text));
     t.true(isFault(error, 'LAB_FILE'));
     t.regex(error?.message ?? '', message);
   });
 
-test('all mistakes are told at once', (t) => {
+test('all errors in an experiment file are reported at once', (t) => {
   const error = t.throws(() => read('members: 0\nduration: x\nseeds: -1'));
   t.deepEqual(
     error?.message.split('\n').map((line) => line.split(':')[1]),
@@ -173,7 +173,7 @@ test('all mistakes are told at once', (t) => {
   );
 });
 
-test('real processes refuse reads under a lease: their clocks may stand still', (t) => {
+test('experiments on real processes reject lease reads, because their clocks can stall', (t) => {
   t.throws(() => requireLocal(read('settings: { reads: lease }')), { message: /does not support 'reads: lease'/ });
   t.notThrows(() => requireLocal(read('settings: { reads: index }')));
 });

@@ -1,4 +1,4 @@
-/** Objects of two clusters of one experiment are comparable. */
+/** Tests that the objects of two clusters in one experiment are translated so that they can be compared. */
 import test from 'ava';
 import { translatorOf } from '#src/cli/lab/real-controller/first-states.ts';
 
@@ -12,12 +12,12 @@ const translate = translatorOf(
   { objects: [service('first', 1000)], authorityPem: 'first' },
 );
 
-test("an object of another cluster gets the first cluster's values, and keeps what a run has changed", (t) => {
+test("an object from another cluster is translated to the first cluster's initial values, and keeps the changes made by a run", (t) => {
   t.like(translate(service('own', 2000, { type: 'NodePort' })), service('own', 1000, { type: 'NodePort' }));
   t.like(translate(service('own', 3000)), service('own', 3000));
 });
 
-test("a new object gets the first cluster's authority", (t) => {
+test("a new object's certificate authority is translated to that of the first cluster", (t) => {
   const secret = (pem: string) => ({ kind: 'Secret', data: { plain: pem, encoded: btoa(pem) } });
   t.deepEqual(translate(secret('own')), secret('first'));
 });

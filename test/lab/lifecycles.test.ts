@@ -1,4 +1,4 @@
-/** Experiments with whole nodes whose controllers run on replaced lifecycles. */
+/** Tests of experiments with full nodes whose controllers run with replaced lifecycle state machines. */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { experimentIn } from '#src/cli/lab/file.ts';
@@ -20,7 +20,7 @@ function playWith(lifecycle: object): Promise<Outcome> {
   return playWithNodes({ world, variant: variants[0]!, seed: 1 }, undefined, settled, lifecycle);
 }
 
-test.serial('a rollout under a quota is measured with the lifecycle of the variant', async (t) => {
+test.serial("a rollout under a quota is measured with the variant's replacement lifecycle", async (t) => {
   let retries = 0;
   const retry = (): number => {
     retries += 1;
@@ -32,13 +32,16 @@ test.serial('a rollout under a quota is measured with the lifecycle of the varia
   t.true(retries > 0 && values['refusedCreates']! > 0);
 });
 
-test.serial('a run whose lifecycle throws does not count, and says where', async (t) => {
-  const isPaused = ({ facts }: { facts: { paused: boolean } }): boolean => facts.paused;
-  const { ending, why } = await playWith({ Deployment: { guards: { isPaused } } });
-  t.is(ending, 'broken-rule');
-  t.regex(why[0] ?? '', /^Deployment.guards.isPaused threw: /);
-});
+test.serial(
+  'a run whose replacement lifecycle throws ends as a broken rule and names the guard that threw',
+  async (t) => {
+    const isPaused = ({ facts }: { facts: { paused: boolean } }): boolean => facts.paused;
+    const { ending, why } = await playWith({ Deployment: { guards: { isPaused } } });
+    t.is(ending, 'broken-rule');
+    t.regex(why[0] ?? '', /^Deployment.guards.isPaused threw: /);
+  },
+);
 
-test('a lifecycle in another tier is refused', (t) => {
+test('an experiment with a lifecycle is rejected unless its tier is `nodes`', (t) => {
   t.throws(() => experimentIn(path, 'lifecycle: ./rules/slow-start.ts#never'), { message: /belongs to 'tier: nodes'/ });
 });

@@ -1,4 +1,7 @@
-/** Experiments on real processes: they go through every kind of fault, are judged, and leave nothing behind, however they end. */
+/**
+ * Tests of experiments on real processes: they inject every kind of fault, produce a verdict, and leave nothing behind
+ * however they end.
+ */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
@@ -24,26 +27,29 @@ duration: 10m
 seeds: 1
 `;
 
-/** Processes that were started with this path. */
+/** Returns the ids of the processes that were started with this path. */
 const ofPath = (path: string): string[] =>
   readdirSync('/proc').filter((entry) => {
     try {
       return /^\d+$/.test(entry) && readFileSync(`/proc/${entry}/cmdline`, 'utf8').includes(path);
     } catch {
-      return false; // Ended meanwhile.
+      return false; // The process has exited in the meantime.
     }
   });
 
-/** Field 5 of /proc/PID/stat. */
+/** Returns a process's group id, which is field 5 of /proc/PID/stat. */
 const groupOf = (pid: string): string =>
   readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)?.split(' ')[2] ?? '';
 
-/** A terminal tells every process of its group, and this test's is as good as one. */
+/**
+ * Simulates Ctrl-C. A terminal sends SIGINT to every process in its process group, and this test's group stands in for
+ * that.
+ */
 function pressCtrlC(path: string): void {
   for (const pid of ofPath(path)) if (groupOf(pid) === groupOf('self')) process.kill(Number(pid), 'SIGINT');
 }
 
-test('a cluster of an experiment goes through faults and loses nothing; one that is interrupted takes its nodes with it', async (t) => {
+test("a local experiment's cluster loses no data under faults, and an interrupted experiment stops its nodes", async (t) => {
   const lab = await createLab({ runtime: 'process' });
   t.teardown(() => lab.close());
   const directory = dirname(lab.data);
@@ -56,7 +62,7 @@ test('a cluster of an experiment goes through faults and loses nothing; one that
   const { outcomes } = JSON.parse(readFileSync(json!, 'utf8')) as Results;
   t.is(outcomes[0]?.ending, 'measured', outcomes[0]?.why.join());
   t.is(outcomes[0]?.values['missedFaults'], 0);
-  // On a busy machine a disk may have nothing to write in a second.
+  // On a busy machine a disk fault may hit no write within its second, so allow a few idle faults.
   t.true((outcomes[0]?.values['idleFaults'] ?? Infinity) < 3, JSON.stringify(outcomes[0]?.values));
   t.true((outcomes[0]?.values['writes'] ?? 0) > 20, JSON.stringify(outcomes[0]?.values));
   t.false(existsSync(data!));

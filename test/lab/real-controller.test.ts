@@ -1,4 +1,7 @@
-/** Experiments on operators that are real processes: their mistakes are found, and no process is left, however a run ends. */
+/**
+ * Tests of experiments on operators that run as real processes: their bugs are found, and no process is left behind
+ * however a run ends.
+ */
 import { existsSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -10,7 +13,7 @@ import { isLong } from './sim/seeds.ts';
 const EXAMPLES = join(PROJECT, 'cluster-config/experiments/operators');
 const PYTHON = join(PROJECT, '.cache/clients/python');
 const OPERATOR = [process.execPath, join(EXAMPLES, 'operator.ts')];
-/** It gets a copy of its cluster's authority. */
+/** A Namespace, which receives a copy of its cluster's CA certificate. */
 const NAMESPACE = { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'other' } };
 const SHORT = {
   controller: { run: OPERATOR },
@@ -46,7 +49,7 @@ async function placeOf(t: ExecutionContext): Promise<Place> {
   };
 }
 
-/** The experiment has to end as it expects. */
+/** Runs an experiment, asserts that it gives its expected result, and returns its verdicts. */
 async function verdictsOf(t: ExecutionContext, { lab, directory, command }: Place, path: string): Promise<Verdict[]> {
   const json = join(directory, 'results.json');
   const { code, stdout, stderr } = await lab.tool(...command(path), '--json', json);
@@ -57,18 +60,21 @@ async function verdictsOf(t: ExecutionContext, { lab, directory, command }: Plac
   return results.map(({ verdict }) => verdict);
 }
 
-/** Nodes name the directory in their command, and controllers run in it. */
+/**
+ * Lists the experiment's processes: nodes have the directory in their command line, and controllers have it as their
+ * working directory.
+ */
 const processesOf = (directory: string): string[] =>
   readdirSync('/proc').flatMap((pid) => {
     try {
       const command = readFileSync(`/proc/${pid}/cmdline`, 'utf8');
       return command.includes(directory) || readlinkSync(`/proc/${pid}/cwd`) === directory ? [command] : [];
     } catch {
-      return []; // It has ended, or is no process.
+      return []; // The process has exited, or this /proc entry is not a process.
     }
   });
 
-/** Starts an experiment whose controller has a child, and which never ends. */
+/** Starts an experiment that never ends and whose controller has a child process. */
 async function endless({ lab, directory, file, command }: Place): Promise<ReturnType<typeof background>> {
   const controller = { run: ['sh', '-c', 'sleep 3600 & exec "$@"', 'sh', ...OPERATOR] };
   const path = file({ ...SHORT, controller, story: [{ sleep: '1h' }] });
@@ -77,48 +83,54 @@ async function endless({ lab, directory, file, command }: Place): Promise<Return
   return run;
 }
 
-test.serial('a crash between two writes is found, with its write and its difference', async (t) => {
-  const place = await placeOf(t);
-  const controller = { run: OPERATOR, env: { MISTAKE: 'checks-only-secret' } };
-  const [verdict] = await verdictsOf(
-    t,
-    place,
-    place.file({ ...SHORT, setup: [...SHORT.setup, NAMESPACE], controller, faults: ['crash'], expect: ['crash'] }),
-  );
-  t.is(verdict?.played.length, 4);
-  t.deepEqual(
-    verdict?.leftOut.filter((one) => !/^(Secret|Database)\/shop /.test(one)),
-    [],
-    'the clusters of the lanes look alike',
-  );
-  t.deepEqual(
-    verdict?.findings.map(({ fault }) => fault?.what),
-    // After the second write only the status is missing.
-    ['create secrets shop', 'create configmaps shop'],
-  );
-  t.like(
-    verdict?.findings[0]?.differences.find(({ field }) => field === 'count'),
-    { object: 'ConfigMap/shop', found: '0' },
-  );
-});
+test.serial(
+  'an operator bug exposed by a crash between two writes is reported with the write and the difference',
+  async (t) => {
+    const place = await placeOf(t);
+    const controller = { run: OPERATOR, env: { MISTAKE: 'checks-only-secret' } };
+    const [verdict] = await verdictsOf(
+      t,
+      place,
+      place.file({ ...SHORT, setup: [...SHORT.setup, NAMESPACE], controller, faults: ['crash'], expect: ['crash'] }),
+    );
+    t.is(verdict?.played.length, 4);
+    t.deepEqual(
+      verdict?.leftOut.filter((one) => !/^(Secret|Database)\/shop /.test(one)),
+      [],
+      'the clusters of the lanes look alike',
+    );
+    t.deepEqual(
+      verdict?.findings.map(({ fault }) => fault?.what),
+      // After the second write only the status is missing.
+      ['create secrets shop', 'create configmaps shop'],
+    );
+    t.like(
+      verdict?.findings[0]?.differences.find(({ field }) => field === 'count'),
+      { object: 'ConfigMap/shop', found: '0' },
+    );
+  },
+);
 
-test.serial('Ctrl-C leaves neither the cluster nor the controller nor its children', async (t) => {
-  const place = await placeOf(t);
-  const run = await endless(place);
-  t.is(await run.end('SIGINT'), 130, run.output());
-  t.false(existsSync(place.lab.data));
-  t.deepEqual(processesOf(place.directory), []);
-});
+test.serial(
+  "Ctrl-C during an experiment stops the cluster, the controller and the controller's child processes",
+  async (t) => {
+    const place = await placeOf(t);
+    const run = await endless(place);
+    t.is(await run.end('SIGINT'), 130, run.output());
+    t.false(existsSync(place.lab.data));
+    t.deepEqual(processesOf(place.directory), []);
+  },
+);
 
 if (isLong) {
-  test.serial('a killed experiment takes its controller with it, and lab stop ends its cluster', async (t) => {
+  test.serial('killing an experiment also stops its controller, and `lab stop` stops its cluster', async (t) => {
     const place = await placeOf(t);
     await (await endless(place)).end('SIGKILL');
     await place.lab.kontiki('lab', 'stop');
     t.deepEqual(processesOf(place.directory), []);
   });
 
-  test.serial('a controller with a fixed port is played in one lane, without a finding', async (t) => {
+  test.serial('a controller that listens on a fixed port is tested one run at a time, without a finding', async (t) => {
     const place = await placeOf(t);
     const listens = `data:text/javascript,import net from 'node:net'; net.createServer().listen(${place.lab.port + 8}, '127.0.0.1')`;
     const controller = { run: [process.execPath, '--import', listens, ...OPERATOR.slice(1)] };
@@ -135,7 +147,7 @@ if (isLong) {
     t.regex(stderr, /the controller exited 2 times without a request[^]*no-such-operator.*not found/);
   });
 
-  test.serial('a Deployment is tested with its own roles, beside real Pods', async (t) => {
+  test.serial('an operator given as a Deployment is tested with its own RBAC roles, alongside real Pods', async (t) => {
     const place = await placeOf(t);
     const rbac = 'rbac.authorization.k8s.io';
     const metadata = { name: 'operator' };
@@ -178,7 +190,7 @@ if (isLong) {
     );
   });
 
-  test.serial('a Pod that starts after a pause is no finding', async (t) => {
+  test.serial('a Pod that starts only after a delay is not reported as a finding', async (t) => {
     const place = await placeOf(t);
     const spec = { containers: [{ name: 'web', image: 'none' }] };
     const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec };
@@ -197,7 +209,10 @@ if (isLong) {
     t.is(verdicts.length, 7);
     t.true((verdicts[0]?.played.length ?? 0) >= 20);
   };
-  test.serial('the TypeScript operator: each mistake is found, and nothing else', example('typescript.yaml'));
+  test.serial(
+    'each planted bug of the TypeScript operator is found, with no other findings',
+    example('typescript.yaml'),
+  );
   needs("kopf, which 'test/compat/clients/prepare python' brings", existsSync(`${PYTHON}.ready`), { serial: true })(
     'the kopf operator: each mistake is found, and nothing else',
     example('kopf.yaml'),

@@ -1,4 +1,7 @@
-/** Runs of experiments in the consensus simulator: pairs meet one world, and a variant that fails has a verdict. */
+/**
+ * Tests of experiment runs in the consensus simulator: paired variants get identical conditions, and a failing variant
+ * gets a verdict.
+ */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -43,7 +46,7 @@ const variant = (more: Partial<Variant> = {}): Variant => ({
 });
 const runOf = (more: Partial<Variant>, seed = 7): Run => ({ world, variant: variant(more), seed });
 
-/** What befell a run, as it happened: faults, and how long each way took at each moment. */
+/** Runs a seed and records its conditions: the injected faults, and the delay of each link at each moment. */
 async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; delays: Map<string, number> }> {
   const delays = new Map<string, number>();
   const latest = new Map<string, number>();
@@ -56,7 +59,8 @@ async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; del
       const nowMs = group.world.nowMs();
       if (passage.arrivesMs === undefined) return;
       const way = `${passage.from} ${passage.to}`;
-      // Messages keep their order: one that waits for an earlier, slower one says nothing about its own moment.
+      // Messages stay in order, so a message that waits behind an earlier, slower one does not show the delay at its
+      // own send time.
       const waits = passage.arrivesMs < (latest.get(way) ?? 0) + 0.01;
       latest.set(way, passage.arrivesMs);
       if (!waits) delays.set(`${way} ${Math.floor(nowMs * 100)}`, passage.arrivesMs - nowMs);
@@ -66,7 +70,7 @@ async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; del
   return { outcome, faults: faults.map(({ atMs, text }) => `${atMs} ${text}`), delays };
 }
 
-test('pairs are pairs: other rules and settings meet the same faults, requests and weather', async (t) => {
+test('variants with different rules and settings get the same faults, requests and network delays from the same seed', async (t) => {
   const first = await seen(runOf({}));
   const second = await seen(runOf({ settings: { electionMs: 120, heartbeatMs: 20 } }));
   t.is(first.outcome.ending, 'measured', first.outcome.why.join());
@@ -74,7 +78,7 @@ test('pairs are pairs: other rules and settings meet the same faults, requests a
   t.is(first.outcome.worldHash, second.outcome.worldHash);
   t.is(first.faults.length, 3);
   t.deepEqual(first.faults, second.faults);
-  // Where both sent something on one way at one moment, it took equally long.
+  // Whenever both runs sent a message on the same link at the same moment, the delay must be equal.
   const both = [...first.delays].filter(([moment]) => second.delays.has(moment));
   t.true(both.length > 5, `${both.length} moments in both`);
   for (const [moment, delay] of both) t.true(Math.abs(delay - (second.delays.get(moment) ?? 0)) < 0.2, moment);
@@ -89,20 +93,23 @@ const ENDINGS: [string, string, Outcome['ending'], RegExp][] = [
   ['is not there', 'gone', 'broken-rule', /cannot be imported/],
 ];
 for (const [what, module, ending, why] of ENDINGS)
-  test(`a module that ${what} ends with a verdict`, async (t) => {
+  test(`a run with a rules module that ${what} ends with a verdict`, async (t) => {
     const outcome = await new Player().play(runOf({ rules: rules(module) }));
     t.is(outcome.ending, ending);
     t.regex(outcome.why.join('\n'), why);
   });
 
-test.serial('a rule that fails only in members that join is a broken rule, not a fault of the group', async (t) => {
-  const run: Run = { ...runOf({ rules: rules('joiners') }, 3), hunt: { tier: 'consensus', profile: 'flaky' } };
-  const { ending, why } = await new Player().play(run);
-  t.is(ending, 'broken-rule');
-  t.regex(why.join(), /^n\d: the rule electionWait threw: it knows voters only$/);
-});
+test.serial(
+  'a rule that throws only in joining members is reported as a broken rule, not as a consensus failure',
+  async (t) => {
+    const run: Run = { ...runOf({ rules: rules('joiners') }, 3), hunt: { tier: 'consensus', profile: 'flaky' } };
+    const { ending, why } = await new Player().play(run);
+    t.is(ending, 'broken-rule');
+    t.regex(why.join(), /^n\d: the rule electionWait threw: it knows voters only$/);
+  },
+);
 
-test.serial('a fault whose victim is down already is told apart from those that change something', async (t) => {
+test.serial('a fault whose target is already down is counted as idle, not as missed', async (t) => {
   const { world: twice } = experimentOf(`
 duration: 2s
 faults: [{ at: 500ms, kill: n1, for: 1s }, { at: 700ms, kill: n1, for: 100ms }]
@@ -117,7 +124,7 @@ const PLAYED: [string, Partial<Run>][] = [
   ['under random faults', { hunt: { tier: 'consensus', profile: 'flaky' } }],
 ];
 for (const [where, more] of isLong ? PLAYED : PLAYED.slice(0, 1))
-  test(`a rule that throws dice and counts is the same twice, ${where}`, async (t) => {
+  test(`a rule that uses Math.random, Date.now and a counter gives identical results in two runs, ${where}`, async (t) => {
     const run: Run = { ...runOf({ rules: rules('dice') }), ...more };
     const player = new Player();
     const first = await player.play(run);
@@ -133,14 +140,14 @@ for (const [what, module, wanted] of [
     /the policy's 'filters\[0\]\.refuse' \(Mine\) threw at own-pods\.ts:.*it was asked/,
   ],
 ] as const)
-  test(`a policy that ${what} is not measured`, async (t) => {
+  test(`a run with a scheduling policy that ${what} ends as a broken rule`, async (t) => {
     const { world: nodes } = experimentOf('tier: nodes\nmembers: 1\npods: { replicas: 1 }\nduration: 1s');
     const { ending, why } = await new Player().play({ ...runOf({ policy: rules(module) }), world: nodes });
     t.is(ending, 'broken-rule');
     t.regex(why.join(), wanted);
   });
 
-test('a module that never returns ends with a verdict, too, and the others are measured', async (t) => {
+test('a rules module that never returns gets a verdict, and the other variants are still measured', async (t) => {
   const experiment = experimentOf(`
 members: 1
 duration: 1s
@@ -160,7 +167,7 @@ seeds: 2
   );
 });
 
-test('a rule that is wrong on purpose is found, and its case made small', async (t) => {
+test('a deliberately unsafe rule is detected, and its failing case is shrunk', async (t) => {
   const trusting = fileURLToPath(new URL('../../cluster-config/experiments/rules/trusting-leader.ts', import.meta.url));
   const player = new Player();
   const run: Run = {
@@ -178,7 +185,7 @@ faults: [{ every: 1s, isolate: leader, for: 600ms }]
   t.regex(shrunk?.message ?? '', /may answer a read at entry/);
   t.is(shrunk?.story.filter((line) => line.includes('isolate')).length, 1);
 
-  // As lab run --json writes it.
+  // Save the case in the format that `lab run --json` writes.
   const directory = mkdtempSync(join(tmpdir(), 'kt-lab-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const results = join(directory, 'results.json');

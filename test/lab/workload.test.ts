@@ -1,4 +1,7 @@
-/** Workloads through the scheduler alone: the files, the account of shared GPUs, waits, and what a policy may do. */
+/**
+ * Tests of running workload traces through the scheduler alone: input files, accounting of shared GPUs, waiting times,
+ * and what a policy may do.
+ */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
@@ -18,18 +21,19 @@ function play(workload: Workload, of: Partial<WorkloadOf> = {}, policy?: unknown
 }
 
 test('Pods wait for a share of a GPU, and get it in the order of their arrival', (t) => {
-  // Three times 0.6 do not fit on two GPUs, though 0.2 are left; the third waits for the first to end.
+  // Three shares of 0.6 do not fit on two GPUs, although their sum is 0.2 below capacity. The third Pod waits for the
+  // first to finish.
   const { ending, why, values, samples } = play(
     read('p,1000,1,1,600,T4,0,100\nq,1000,1,1,600,T4,0,500\nr,1000,1,1,600,T4,10,60\ns,1000,1,1,600,T4,20,30\n'),
   );
   t.is(ending, 'measured', why.join());
   t.deepEqual(samples['waitS'], [0, 0, 90, 130]);
   t.is(values['unplacedPods'], 0);
-  // Until the last arrival 1200 of 3000 were in use after the first moment.
+  // From the first moment until the last arrival, 1200 of 3000 GPU thousandths were in use.
   t.is(values['gpuAllocated'], 40);
 });
 
-test('what the files say wrong is told with its line and column', (t) => {
+test('an invalid value in a workload CSV file is reported with its line and column', (t) => {
   for (const [row, message] of [
     ['p,much,1,0,0,,0,1', /^pods\.csv:2: cpu_milli is 'much'; it must be a number/],
     ['p,1,1,2,500,,0,1', /^pods\.csv:2: gpu_milli is 500 of each of 2 GPUs/],
@@ -43,10 +47,10 @@ test('what the files say wrong is told with its line and column', (t) => {
   });
 });
 
-test('fragments are what a Pod of the workload could not use, as in the paper', (t) => {
+test('GPU fragmentation is the free capacity that a typical Pod of the workload could not use, as the paper defines it', (t) => {
   const { pods } = read('p,4000,1,1,500,,0,1\nq,1000,1,1,1000,,0,1\n');
   const fragments = new Fragments(pods);
-  // Half of the Pods need 4 cores: all of it is lost for them; the others need a whole GPU.
+  // Half of the Pods need 4 cores and so can use none of this node's GPU capacity; the others need a whole GPU.
   t.is(fragments.of(2000, [1000, 400]), 0.5 * 1400 + 0.5 * 400);
   t.is(fragments.of(9000, [1000, 400]), 0.5 * 400 + 0.5 * 400);
 });
@@ -54,7 +58,7 @@ test('fragments are what a Pod of the workload could not use, as in the paper', 
 const rules = fileURLToPath(new URL('../../cluster-config/experiments/rules/gpu.ts', import.meta.url));
 const POLICIES = [...readFileSync(rules, 'utf8').matchAll(/^export const (\w+)/gm)].map(([, name = '']) => name);
 
-test('every policy keeps each GPU within bounds, and the descent leaves fewer fragments than chance', async (t) => {
+test('no example GPU policy overcommits a GPU, and `descend` leaves less fragmentation than `random`', async (t) => {
   t.is(POLICIES.length, 6);
   const left = new Map<string, number>();
   for (const name of POLICIES) {
@@ -72,7 +76,7 @@ test('every policy keeps each GPU within bounds, and the descent leaves fewer fr
   await t.throwsAsync(exportOf(`${rules}#worstFit`), { message: /has no export 'worstFit'; there are .*bestFit/ });
 });
 
-test('bin packing can weigh GPUs, and a run is the same twice', (t) => {
+test('gpuWeight changes the placement of the bin-packing scheduler, and a workload run is deterministic', (t) => {
   const workload = drawWorkload(1);
   const packed = (gpuWeight: number): Outcome =>
     play(workload, { order: 'random', ask: 0.6 }, undefined, { schedulerName: 'bin-packing-scheduler', gpuWeight });

@@ -1,4 +1,7 @@
-/** The differences that built-in controllers may show under a fault. Each says exactly what it covers, and why. */
+/**
+ * The differences that built-in controllers may show under an injected fault. Each entry states exactly what it covers,
+ * and why.
+ */
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
 import type { FaultKind } from '#src/lab/controllers/experiment.ts';
 import type { Excuse } from '#src/lab/controllers/run.ts';
@@ -6,12 +9,12 @@ import type { Excuse } from '#src/lab/controllers/run.ts';
 interface Accepted {
   story: RegExp;
   faults: readonly FaultKind[];
-  /** Matches `Kind/name field: found`. */
+  /** A pattern for the difference, formatted as `Kind/name field: found`. */
   what: RegExp;
   reason: string;
 }
 
-/** After these, a new leader goes on without the memory of the old one. */
+/** The faults after which a new leader continues without the old leader's in-memory state. */
 const IN_MID_STEP: readonly FaultKind[] = ['crash', 'leader-change', 'second-instance'];
 const NEW_LEADER: readonly FaultKind[] = [...IN_MID_STEP, 'stale-state'];
 
@@ -30,7 +33,7 @@ const ACCEPTED: readonly Accepted[] = [
       'between a failed Pod and its successor, the count for the back-off is only in memory; in Kubernetes it always is',
   },
   {
-    // This story has one change in a step, so it shows a time that is lost.
+    // This scenario is excluded because it has only one change per step, so it can detect a lost trigger time.
     story: /^(?!node-reports-not-ready$)/,
     faults: [...IN_MID_STEP, 'missed-state', 'lost-answer'],
     what: /^Endpoint(s|Slice)\/\S+ metadata\.annotations\.\S+\/last-change-trigger-time: /,

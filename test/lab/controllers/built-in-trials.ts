@@ -1,4 +1,7 @@
-/** Plays a story on all built-in controllers together, as a leader runs them, with a fault at some or all of its places. */
+/**
+ * Runs a scenario on all built-in controllers together, as a leader runs them, injecting a fault at some or all
+ * injection points.
+ */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
@@ -19,12 +22,12 @@ import { storyFrom } from './kubernetes-stories.ts';
 
 export type Choice = (planned: PlannedFault[]) => PlannedFault[];
 
-/** A new leader deletes the Pods of a deleted node in its second sweep. */
+/** How long to wait for the final state. A new leader deletes the Pods of a deleted node only in its second sweep. */
 const PATIENCE_MS = 130_000;
-/** In this story a Pod waits out the scheduler's longest back-off. */
+/** The scenario in which a Pod waits out the scheduler's longest back-off. */
 const WITH_BACKOFF = 'scheduler-tries-again';
 const FOLDER = new URL('stories/', import.meta.url);
-/** In this story the controllers also write what they write once in a new cluster. */
+/** The scenario that also includes the one-time writes that controllers make in a new cluster. */
 const IN_NEW_CLUSTER = 'small-controllers';
 
 function ownStory(file: string): Story {
@@ -33,7 +36,7 @@ function ownStory(file: string): Story {
   return storyOf({ ...experiment, setup }, experiment.variants[0]!);
 }
 
-/** Those that were compared with Kubernetes, and a few for the controllers that these leave out. */
+/** All scenarios: those compared with Kubernetes, plus a few for the controllers that those do not cover. */
 export const ALL_STORIES: ReadonlyMap<string, Story> = new Map([
   ...readdirSync(FOLDER).map((file) => [file.replace('.yaml', ''), ownStory(file)] as const),
   ...Object.entries(STORIES).map(([name, story]) => [name, storyFrom(name, story)] as const),
@@ -64,18 +67,23 @@ export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict
     runsMax: 10_000,
     quietMs: name === WITH_BACKOFF ? 12_000 : 3000,
     patienceMs: PATIENCE_MS,
-    // These stories look at every state that they set, and most later looks show its history.
+    // Skip faults that hide a state through the next step. These scenarios compare every state that they set, and most
+    // later comparisons depend on that history.
     choose: (planned) => choose(planned.filter((fault) => fault.kind !== 'missed-state' || !fault.throughNextStep)),
   });
 }
 
-/** The controller that makes a write, or the resource of an event, with the kind of fault. */
+/**
+ * Returns a coverage key: the kind of fault, plus the controller that makes the write or the resource of the watch
+ * event.
+ */
 export const meetingOf = ({ kind, what }: PlannedFault): string =>
   `${kind} ${kind === 'missed-state' ? what.split(' ')[1] : (/ by (\S+)$/.exec(what)?.[1] ?? '')}`;
 
 /**
- * Takes `count` places of each story: those whose sort of write and fault the stories before have had least often. `seed` chooses
- * among equals. With `meetsAll` it takes more, until each controller of the story has met each kind of fault in some story.
+ * Chooses `count` injection points per scenario, preferring the combinations of write and fault that earlier scenarios
+ * covered least. `seed` breaks ties. With `meetsAll` it chooses more, until each controller of the scenario has had
+ * each kind of fault in some scenario.
  */
 export function rarestFirst(count: number, { seed = 0, meetsAll = false } = {}): Choice {
   const played = new Map<string, number>();

@@ -1,6 +1,7 @@
 /**
- * Our own controllers, the restore and the federation's placement under the laboratory's faults. `npm test` plays a few places.
- * `test:long` plays a sample of each story from the day's seed. KONTIKI_PLACES is its size; `all` takes over an hour.
+ * Tests of the built-in controllers, the restore and federation placement under the lab's injected faults. `npm test`
+ * runs a few injection points. `test:long` runs a sample of each scenario, chosen by the day's seed. KONTIKI_PLACES
+ * sets the sample size; `all` takes over an hour.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { Verdict } from '#src/lab/controllers/controllers.ts';
@@ -14,7 +15,10 @@ import { tryRestore } from './restore-trial.ts';
 
 const { KONTIKI_PLACES: places = '8', KONTIKI_PROPERTY_SEED: seed = '0' } = process.env;
 const long = rarestFirst(places === 'all' ? Infinity : Number(places), { seed: Number(seed), meetsAll: true });
-/** They write only Events, which no verdict rests on, or only during an upgrade. */
+/**
+ * Controllers without injection points: they write only Events, which no verdict depends on, or write only during an
+ * upgrade.
+ */
 const WITHOUT_PLACES = ['event-expiry', 'left-endpoints'];
 const met = new Set<string>();
 const choiceOf = (count: number): Choice => (isLong ? long : rarestFirst(count));
@@ -29,10 +33,12 @@ function passes(t: ExecutionContext, { findings, steps, played }: Verdict): void
 }
 
 for (const name of isLong ? ALL_STORIES.keys() : ['job-completions'])
-  test.serial(`${name} ends the same under faults`, async (t) => passes(t, await tryBuiltIns(name, choiceOf(6))));
+  test.serial(`the scenario ${name} reaches the same state with injected faults as without`, async (t) =>
+    passes(t, await tryBuiltIns(name, choiceOf(6))),
+  );
 
 if (isLong)
-  test.serial('each controller has met each kind of fault at a write of its own', (t) => {
+  test.serial('every built-in controller was tested with each kind of fault at one of its own writes', (t) => {
     const atWrites = FAULT_KINDS.filter((kind) => kind !== 'missed-state');
     t.deepEqual(
       BUILT_INS.filter((name) => !atWrites.every((kind) => met.has(`${kind} ${name}`))),
@@ -40,14 +46,20 @@ if (isLong)
     );
   });
 
-test.serial('a restore and its undo end the same under faults', async (t) => passes(t, await tryRestore(choiceOf(1))));
+test.serial('a restore and its undo reach the same state with injected faults as without', async (t) =>
+  passes(t, await tryRestore(choiceOf(1))),
+);
 
 for (const site of isLong ? SITES : SITES.slice(0, 1))
-  test.serial(`a placement ends the same under faults of the leader of ${site}`, async (t) =>
-    passes(t, await tryFederation(site, choiceOf(2))),
+  test.serial(
+    `a federated placement reaches the same state when faults are injected into the leader of ${site}`,
+    async (t) => passes(t, await tryFederation(site, choiceOf(2))),
   );
 
-/** Places that have shown a fault: a title, the story, and the places as `KIND WHAT`. */
+/**
+ * Injection points that once exposed a bug. Each row has a title, the scenario, and a pattern for the points as `KIND
+ * WHAT`.
+ */
 const FOUND: [string, string, RegExp][] = [
   [
     'a deletion in the foreground reaches dependents that do not block it',
@@ -74,17 +86,19 @@ const FOUND: [string, string, RegExp][] = [
 ];
 
 for (const [title, story, place] of FOUND)
-  test.serial(`${title}, also under faults`, async (t) =>
+  test.serial(`${title}, even with injected faults`, async (t) =>
     passes(t, await tryBuiltIns(story, (planned) => planned.filter(({ kind, what }) => place.test(`${kind} ${what}`)))),
   );
 
-test.serial("a crash during a cluster's first setup leaves `default` with both of its bindings", async (t) =>
-  passes(
-    t,
-    await tryFederation('berlin', (planned) =>
-      planned.filter(
-        ({ kind, what }) => kind === 'crash' && /^patch rolebindings\S+ kontiki:federation:world$/.test(what),
+test.serial(
+  "after a crash during a cluster's first federation setup, the `default` namespace still gets both of its RoleBindings",
+  async (t) =>
+    passes(
+      t,
+      await tryFederation('berlin', (planned) =>
+        planned.filter(
+          ({ kind, what }) => kind === 'crash' && /^patch rolebindings\S+ kontiki:federation:world$/.test(what),
+        ),
       ),
     ),
-  ),
 );

@@ -1,4 +1,7 @@
-/** `kontiki lab run` with a controller: mistakes in the file, the verdict, and the replay of a finding. */
+/**
+ * Tests of `kontiki lab run` with a controller: errors in the experiment file, the verdict, and the replay of a
+ * finding.
+ */
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,18 +55,18 @@ const MISTAKES: [string, string][] = [
 ];
 
 for (const [text, message] of MISTAKES)
-  test.serial(`a file is refused with: ${message}`, (t) => {
+  test.serial(`an invalid controller experiment file is rejected with: ${message}`, (t) => {
     t.throws(() => controllerExperimentFrom(fileWith(text)), { message: (said) => said.includes(message) });
   });
 
-test.serial('manifests in the file are read as kubectl reads them', (t) => {
+test.serial('manifests in an experiment file are parsed as kubectl parses YAML', (t) => {
   const { story } = controllerExperimentFrom(
     fileWith(`${ALL}story:\n  - patch: Pod/a\n    with:\n      mode: 0400\n      is: yes\n`),
   );
   t.is(JSON.stringify(story[0]?.type === 'patch' && story[0].patch), '{"mode":256,"is":true}');
 });
 
-test.serial('a folder stands for its manifests, in the order of their names', (t) => {
+test.serial("a folder in an experiment's setup expands to its manifests, sorted by name", (t) => {
   mkdirSync(join(folder, 'install'));
   const experiment = fileWith(`${ALL}${SLEEP}setup: install`);
   fileWith('not a manifest', 'install/README.md');
@@ -76,7 +79,7 @@ test.serial('a folder stands for its manifests, in the order of their names', (t
   );
 });
 
-test.serial('a step that fails without any fault is an error that names the step', async (t) => {
+test.serial('a scenario step that fails without any injected fault is an error that names the step', async (t) => {
   await t.throwsAsync(lab('run', fileWith(`${ALL}story: [{ delete: deploy/web }]`)), {
     message: 'step 1 (delete deploy/web): the API answers 404: deployments.apps "web" not found',
   });
@@ -88,43 +91,49 @@ test.serial('a step that fails without any fault is an error that names the step
   });
 });
 
-test.serial('a finding names fault, write and difference, and replays until the mistake is fixed', async (t) => {
-  const whole = readFileSync(join(folder, 'teams.yaml'), 'utf8');
-  const short = (mistake: string): string =>
-    `${whole.slice(0, whole.indexOf('  - { patch'))}faults: crash\npatience: 10s\nvariants: { mine: { env: { MISTAKE: ${mistake} } } }`;
-  const findings = join(folder, 'findings');
-  const first = await lab('run', fileWith(short('token-with-first-member')), '--findings', findings);
-  const said =
-    /crash: the controller is killed after the write 'create configmaps red-0'\n.*\n +Secret\/red-token: 0 existing/;
-  t.is(first.code, 1);
-  t.regex(first.text, said);
-  t.notRegex(first.text, /red-token: 0 created/);
-  t.regex(first.text, /✘ teams: 2 of 4 runs with a fault differ/);
+test.serial(
+  "a finding names the fault, the write and the difference, and replays until the controller's bug is fixed",
+  async (t) => {
+    const whole = readFileSync(join(folder, 'teams.yaml'), 'utf8');
+    const short = (mistake: string): string =>
+      `${whole.slice(0, whole.indexOf('  - { patch'))}faults: crash\npatience: 10s\nvariants: { mine: { env: { MISTAKE: ${mistake} } } }`;
+    const findings = join(folder, 'findings');
+    const first = await lab('run', fileWith(short('token-with-first-member')), '--findings', findings);
+    const said =
+      /crash: the controller is killed after the write 'create configmaps red-0'\n.*\n +Secret\/red-token: 0 existing/;
+    t.is(first.code, 1);
+    t.regex(first.text, said);
+    t.notRegex(first.text, /red-token: 0 created/);
+    t.regex(first.text, /✘ teams: 2 of 4 runs with a fault differ/);
 
-  const file = join(findings, readdirSync(findings).toSorted()[0]!);
-  const again = await lab('run', file);
-  t.is(again.code, 1);
-  t.regex(again.text, said);
+    const file = join(findings, readdirSync(findings).toSorted()[0]!);
+    const again = await lab('run', file);
+    t.is(again.code, 1);
+    t.regex(again.text, said);
 
-  fileWith(short('none'));
-  t.deepEqual(await lab('run', file), { code: 0, text: '✔ the run shows no difference now\n' });
-  const damaged = fileWith(readFileSync(file, 'utf8').replace('"crash"', '"crush"'), 'damaged.json');
-  await t.throwsAsync(lab('run', damaged), { message: /the field finding.fault is missing or damaged/ });
-});
+    fileWith(short('none'));
+    t.deepEqual(await lab('run', file), { code: 0, text: '✔ the run shows no difference now\n' });
+    const damaged = fileWith(readFileSync(file, 'utf8').replace('"crash"', '"crush"'), 'damaged.json');
+    await t.throwsAsync(lab('run', damaged), { message: /the field finding.fault is missing or damaged/ });
+  },
+);
 
-test.serial('an experiment that was not judged has exit code 3, and says so in its reports', async (t) => {
-  const json = join(folder, 'results.json');
-  const junit = join(folder, 'report.xml');
-  const path = fileWith(`controller: { builtIn: job }\nnodes: 0\n${SLEEP}`);
-  const { code, text } = await lab('run', path, '--json', json, '--junit', junit);
-  t.is(code, 3);
-  t.regex(text, /the controller wrote nothing; .*\n\? experiment: not judged: no fault was played/);
-  t.like(JSON.parse(readFileSync(json, 'utf8')), { results: [{ outcome: 'not-judged' }] });
-  t.regex(readFileSync(junit, 'utf8'), /<error message="not judged: no fault was played">/);
-});
+test.serial(
+  'an inconclusive experiment exits with code 3 and is marked as not judged in its JSON and JUnit reports',
+  async (t) => {
+    const json = join(folder, 'results.json');
+    const junit = join(folder, 'report.xml');
+    const path = fileWith(`controller: { builtIn: job }\nnodes: 0\n${SLEEP}`);
+    const { code, text } = await lab('run', path, '--json', json, '--junit', junit);
+    t.is(code, 3);
+    t.regex(text, /the controller wrote nothing; .*\n\? experiment: not judged: no fault was played/);
+    t.like(JSON.parse(readFileSync(json, 'utf8')), { results: [{ outcome: 'not-judged' }] });
+    t.regex(readFileSync(junit, 'utf8'), /<error message="not judged: no fault was played">/);
+  },
+);
 
 for (const text of ['', '# to do\n', '---\n', '{}'])
-  test.serial(`the empty experiment ${JSON.stringify(text)} is refused`, async (t) => {
+  test.serial(`the empty experiment file ${JSON.stringify(text)} is rejected`, async (t) => {
     await t.throwsAsync(lab('run', fileWith(text)), { message: /experiment\.yaml is empty; 'kontiki lab init'/ });
   });
 
@@ -133,12 +142,12 @@ const SIMULATED = fileURLToPath(
 );
 const WHICH = isLong ? ['--seeds', '20'] : ['--variant', 'no-finalizer'];
 
-test.serial('the example operator ends in the simulator as its experiment expects', async (t) => {
+test.serial('the example operator gives the results in the simulator that its experiment expects', async (t) => {
   const { code, text } = await lab('run', SIMULATED, '--findings', join(folder, 'simulated'), ...WHICH);
   t.is(code, 0, text);
 });
 
-test.serial('a story that creates an object again need not wait for its finalizer', async (t) => {
+test.serial('a scenario that recreates a deleted object needs no explicit wait for its finalizer', async (t) => {
   const beside = (name: string): string => join(SIMULATED, '..', name);
   const apply = { apply: beside('database.yaml') };
   const experiment = {

@@ -1,4 +1,7 @@
-/** Experiments on controllers in the simulator: each kind of fault exposes a planted mistake, and correct controllers pass. */
+/**
+ * Tests of controller experiments in the simulator: each kind of fault exposes a planted bug, and correct controllers
+ * pass.
+ */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import start from '../../../cluster-config/experiments/controllers/teams.ts';
@@ -22,7 +25,7 @@ const experimentOf = (name: string) =>
 const teams = experimentOf('teams');
 const deployment = experimentOf('deployment');
 
-/** Teams need no built-in controller. */
+/** The Team controller under test needs no built-in controller. */
 const targetOf = (module: ControllerModule, mistake = ''): Target =>
   simulatedTarget({ subject: ownController(module, { MISTAKE: mistake }), withTurns, others: [], isNew: true });
 
@@ -40,16 +43,19 @@ function tryTeams(mistake: string, more: Partial<Trial> = {}): Promise<Verdict> 
 const differencesOf = ({ findings }: Verdict): string[] =>
   findings.flatMap(({ differences }) => differences.map(differenceText));
 
-test.serial('a correct controller has no finding, and the verdict says what it left out', async (t) => {
-  const verdict = await tryTeams('correct');
-  t.deepEqual([verdict.writes, verdict.findings, verdict.notReached], [10, [], []]);
-  t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
-  t.is(verdict.played.length, 57);
-  t.deepEqual(
-    [...new Set(verdict.excused.map(({ fault, field }) => `${fault.kind} ${field}`))],
-    ['missed-state created', 'missed-state deleted'],
-  );
-});
+test.serial(
+  'a correct controller has no findings, and the verdict lists the fields that were not compared',
+  async (t) => {
+    const verdict = await tryTeams('correct');
+    t.deepEqual([verdict.writes, verdict.findings, verdict.notReached], [10, [], []]);
+    t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
+    t.is(verdict.played.length, 57);
+    t.deepEqual(
+      [...new Set(verdict.excused.map(({ fault, field }) => `${fault.kind} ${field}`))],
+      ['missed-state created', 'missed-state deleted'],
+    );
+  },
+);
 
 const NO_TOKEN = 'Secret/red-token: 0 existing, without faults 1';
 const TWO_TOKENS = 'Secret/red-token-*: 2 existing, without faults 1';
@@ -58,7 +64,7 @@ const MISTAKES: [string, Parameters<typeof at>, string][] = [
   ['token-with-first-member', ['lost-answer', 'create configmaps red-0'], NO_TOKEN],
   ['generated-name', ['leader-change', 'create secrets red-token-*'], TWO_TOKENS],
   ['generated-name', ['second-instance', 'create secrets red-token-*'], TWO_TOKENS],
-  // The final objects are right. Only what happened on the way shows it.
+  // The final objects are correct; only the number of creations along the way reveals this bug.
   ['trusts-cache', ['stale-state', 'create configmaps red-0'], 'ConfigMap/red-2: 2 created, without faults 1'],
   [
     'steps-of-one',
@@ -68,50 +74,53 @@ const MISTAKES: [string, Parameters<typeof at>, string][] = [
 ];
 
 for (const [mistake, place, difference] of MISTAKES)
-  test.serial(`${place[0]} exposes the mistake ${mistake}`, async (t) => {
+  test.serial(`the fault ${place[0]} exposes the planted bug ${mistake}`, async (t) => {
     t.true(differencesOf(await tryTeams(mistake, { choose: at(...place) })).includes(difference));
   });
 
 if (isLong)
   for (const variant of teams.variants)
-    test.serial(`the variant ${variant.name} ends as it expects with 20 seeds`, async (t) => {
+    test.serial(`the variant ${variant.name} gives its expected result with 20 seeds`, async (t) => {
       for (let seed = 1; seed <= 20; seed += 1)
         t.is(surpriseOf(variant, await tryTeams(variant.name, { seed })), undefined);
     });
 
-test.serial('a field whose value differs between runs is still missed when it is absent', async (t) => {
-  const emptied: ControllerModule = (ports) => {
-    const create: Client['create'] = (resource, object, options) => {
-      const {
-        data: _data,
-        stringData: _text,
-        ...rest
-      } = object as typeof object & { data?: unknown; stringData?: unknown };
-      return ports.client.create(
-        resource,
-        isFaulted && resource.resource === 'secrets' ? (rest as typeof object) : object,
-        options,
-      );
+test.serial(
+  'a field that is not compared because its value varies between runs is still reported when it is absent',
+  async (t) => {
+    const emptied: ControllerModule = (ports) => {
+      const create: Client['create'] = (resource, object, options) => {
+        const {
+          data: _data,
+          stringData: _text,
+          ...rest
+        } = object as typeof object & { data?: unknown; stringData?: unknown };
+        return ports.client.create(
+          resource,
+          isFaulted && resource.resource === 'secrets' ? (rest as typeof object) : object,
+          options,
+        );
+      };
+      return start({ ...ports, client: { ...ports.client, create } });
     };
-    return start({ ...ports, client: { ...ports.client, create } });
-  };
-  let runs = 0;
-  let isFaulted = false;
-  const inner = targetOf(emptied);
-  const target: Target = {
-    ...inner,
-    withStage(setup, play) {
-      // Only the runs with a fault repeat the first seed.
-      isFaulted = (runs += 1) > 1 && setup.seed === 100;
-      return inner.withStage(setup, play);
-    },
-  };
-  const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
-  t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
-  t.like(verdict.findings[0]?.differences[0], { field: 'data.token', found: '(absent)' });
-});
+    let runs = 0;
+    let isFaulted = false;
+    const inner = targetOf(emptied);
+    const target: Target = {
+      ...inner,
+      withStage(setup, play) {
+        // Only the runs with an injected fault reuse the first seed.
+        isFaulted = (runs += 1) > 1 && setup.seed === 100;
+        return inner.withStage(setup, play);
+      },
+    };
+    const verdict = await tryTeams('correct', { target, choose: at('crash', 'create configmaps red-0') });
+    t.deepEqual(verdict.leftOut, ['Secret/red-token data.token']);
+    t.like(verdict.findings[0]?.differences[0], { field: 'data.token', found: '(absent)' });
+  },
+);
 
-test.serial('an ignored difference is excused only under the faults that are named', async (t) => {
+test.serial('an ignored difference is excused only under the faults that its entry names', async (t) => {
   const play = (faults: FaultKind[]) =>
     tryTeams('generated-name', {
       choose: at('leader-change', 'create secrets red-token-*'),
@@ -122,7 +131,7 @@ test.serial('an ignored difference is excused only under the faults that are nam
   t.is((await play(['crash'])).findings.length, 1);
 });
 
-test.serial('an invariant is checked at each change, also without a fault', async (t) => {
+test.serial("an experiment's invariant is checked after every change, even in runs without a fault", async (t) => {
   const count = (objects: readonly { kind: string }[], kind: string) =>
     objects.filter((one) => one.kind === kind).length;
   const verdict = await tryTeams('correct', {
@@ -140,7 +149,7 @@ test.serial('an error that the controller does not handle is a finding', async (
     informer({ group: 'example.com', version: 'v1', resource: 'teams' }, (type) => {
       const secret = { metadata: { name: 'token', namespace: 'default' } };
       if (type !== 'ADDED') return;
-      // The test runner would count a rejection as its own failure.
+      // Rethrow on the simulated clock, because the test runner would count an unhandled rejection as its own failure.
       client.create({ group: '', version: 'v1', resource: 'secrets' }, secret).catch((error: unknown) =>
         clock.after(0, () => {
           throw error;
@@ -154,12 +163,12 @@ test.serial('an error that the controller does not handle is a finding', async (
   t.regex(differencesOf(verdict).join(), /^controller error: unhandled: secrets "token" already exists/);
 });
 
-test.serial('a controller that writes nothing does not pass', async (t) => {
+test.serial('an experiment does not pass when its controller writes nothing', async (t) => {
   const verdict = await tryTeams('correct', { target: targetOf(() => undefined) });
   t.regex(surpriseOf(teams.variants[0]!, verdict) ?? '', /no fault was played/);
 });
 
-test.serial('where runs do not repeat, a difference counts only if it shows twice', async (t) => {
+test.serial('with a nondeterministic target, a difference is a finding only if it appears twice', async (t) => {
   const right = targetOf(start);
   const wrong = targetOf(start, 'token-with-first-member');
   let runs = 0;
@@ -172,18 +181,18 @@ test.serial('where runs do not repeat, a difference counts only if it shows twic
   t.deepEqual([verdict.findings.length, verdict.unconfirmed.length], [0, 1]);
 });
 
-test.serial('more places than runsMax are refused', async (t) => {
+test.serial('an experiment with more injection points than runsMax is rejected', async (t) => {
   await t.throwsAsync(tryTeams('correct', { runsMax: 56 }), { message: /has 57 places for faults, and runsMax is 56/ });
 });
 
-/** Safeguards of the built-in controllers, each taken away in their client. */
+/** Safeguards of the built-in controllers, each with a client wrapper that disables it. */
 const UNGUARDED: [string, FaultKind, (client: Client) => Client][] = [
   ['the fence of their term', 'leader-change', (client) => ({ ...client, batch: (writes) => client.batch(writes) })],
   ['the wait for their caches', 'stale-state', (client) => ({ ...client, revision: () => 0 })],
 ];
 
 for (const [safeguard, kind, change] of UNGUARDED)
-  test.serial(`${kind} exposes built-in controllers without ${safeguard}`, async (t) => {
+  test.serial(`the fault ${kind} exposes built-in controllers that run without ${safeguard}`, async (t) => {
     const [variant] = deployment.variants as [Trial['variant']];
     const play = (subject: Program) =>
       examine({
@@ -205,7 +214,7 @@ for (const [safeguard, kind, change] of UNGUARDED)
     t.regex(differencesOf(await play(changed)).join(), /Pod\/web-\S+: \d created, without faults 3/);
   });
 
-test('long values are shown where they differ, on one line', (t) => {
+test('differenceText shortens long values to the part that differs, on one line', (t) => {
   const [expected = '', found = ''] = ['old', 'new'].map((end) => `${'x'.repeat(200)}${end}\n`);
   t.regex(
     differenceText({ object: 'ConfigMap/a', field: 'data.text', expected, found }),

@@ -1,6 +1,7 @@
 /**
- * The placement of workloads in a federation of two clusters as the controller under test: the real rounds of one cluster's leader,
- * whose writes of objects and of the shared state meet the faults. The objects of both clusters are judged.
+ * Runs workload placement in a federation of two clusters as the controller under test. The real reconcile loops of one
+ * cluster's leader run, and faults are injected into their writes of objects and of the shared state. The objects of
+ * both clusters are checked.
  */
 import { readFileSync } from 'node:fs';
 import type { KubeObject } from '#src/api/object.ts';
@@ -24,7 +25,7 @@ import { createPrng } from '#src/lab/sim/random.ts';
 import { CommittedLog } from '#src/lab/sim/search/federation/log.ts';
 import type { Choice } from './built-in-trials.ts';
 
-/** The first is the home of the objects, and leads the federation. */
+/** The two clusters. The first owns the objects and leads the federation. */
 export const SITES = ['amsterdam', 'berlin'] as const;
 type Site = (typeof SITES)[number];
 const [HOME] = SITES;
@@ -34,10 +35,10 @@ const POLICY = '/apis/policy.karmada.io/v1alpha1/namespaces/default/propagationp
 const WEB = '/apis/apps/v1/namespaces/default/deployments/web';
 const SETTINGS = '/api/v1/namespaces/default/configmaps/settings';
 
-/** It holds a revision of the cluster in which a copy was changed. */
+/** An annotation that varies between runs, because it holds a revision of the cluster in which a copy was changed. */
 const TAKEN = { object: 'ConfigMap*/settings', field: 'metadata.annotations.kontiki/taken' };
 
-/** The kinds of a federation, without their schemas, which would take most of each run. */
+/** The federation's CRDs without their schemas, which would take up most of each run's time. */
 const DEFINITIONS = readFileSync(new URL('../../../cluster-config/federation.jsonl', import.meta.url), 'utf8')
   .split('\n')
   .filter((line) => /"name":"(\w+\.(policy|work|cluster)\.karmada\.io|clusterproperties\.about\.k8s\.io)"/.test(line))
@@ -52,7 +53,7 @@ class World {
   readonly shared = new CommittedLog();
   readonly clusters: Record<Site, BareCluster>;
   readonly other: Site;
-  /** The story has deleted the workload. */
+  /** Whether the scenario has deleted the workload. */
   isDeleted = false;
   readonly #authorities: ReadonlyMap<string, Authority>;
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
@@ -64,10 +65,10 @@ class World {
     this.clusters = { [tested]: cluster, [this.other]: other } as Record<Site, BareCluster>;
   }
 
-  /** Runs the rounds of a new leader of the cluster. */
+  /** Starts the reconcile loops of a new leader of the cluster. */
   lead(self: Site, { clientOf, lead, gate, clock, log, random }: Process): void {
     const term = lead();
-    // The federation's leadership goes with that of its leading cluster.
+    // The federation's term advances whenever its leading cluster gets a new leader.
     if (self === HOME) this.shared.term += 1;
     const crypto = createSimCrypto({ clock, prng: createPrng(term, self) });
     propagateWorkloads({
@@ -211,7 +212,8 @@ function storyOf(worldOf: () => World): Story {
   return {
     prepare({ cluster }) {
       const { clusters, other } = worldOf();
-      // Its revisions and its kinds must not be taken for those of the cluster under test.
+      // Mask the other cluster's revisions and kinds, so that they are not mistaken for those of the cluster under
+      // test.
       clusters[other].follow(({ type, object }) => {
         const metadata = { ...object.metadata, resourceVersion: '0' };
         cluster.see({ type, object: { ...object, kind: `${object.kind} in ${other}`, metadata } });

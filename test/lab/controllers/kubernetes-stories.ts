@@ -1,4 +1,7 @@
-/** The stories that compare Kontiki with Kubernetes (test/kubernetes/stories), as stories for experiments on controllers. */
+/**
+ * Adapts the scenarios that compare Kontiki with Kubernetes (test/kubernetes/stories) for use in controller
+ * experiments.
+ */
 import type { Scene, Story } from '#src/lab/controllers/run.ts';
 import { Cluster, pathOf, type Seen } from '#test/kubernetes/stories/cluster.ts';
 import { definition, exists, object } from '#test/kubernetes/stories/make.ts';
@@ -7,7 +10,9 @@ import { Steps, type Story as Compared } from '#test/kubernetes/stories/steps.ts
 const NAMESPACE = 'story12345o';
 const SCALE = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
 
-/** Where a story waits for the cluster or looks at it, the experiment judges it. */
+/**
+ * Scenario steps that hand over to the experiment's checks wherever the scenario waits for the cluster or compares it.
+ */
 class JudgedSteps extends Steps {
   endStep: Scene['endStep'] = () => Promise.resolve();
 

@@ -1,6 +1,7 @@
 /**
- * A restore in place, its undo and `--forget` as the controller under test. As the manual says, a run that failed or was killed is
- * started again. A restore keeps no cache and has no watch, so there is no old or missed state for it.
+ * Runs an in-place restore, its undo and `--forget` as the controller under test. As the manual advises, a run that
+ * failed or was killed is started again. A restore has no cache and no watch, so the stale-state and missed-state
+ * faults do not apply.
  */
 import { planForget, planRestore, planUndo, type Restore } from '#src/backups/restore.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
@@ -25,17 +26,17 @@ import type { Choice } from './built-in-trials.ts';
 const TASKS = ['restore', 'undo', 'forget'] as const;
 const LOOK_MS = 1000;
 const AGAIN_MS = 3000;
-/** Longer than the Lease of a restore lasts, so that a new instance takes over from a frozen one. */
+/** This wait is longer than a restore's Lease, so that a new instance can take over from a frozen one. */
 const CALM_MS = 35_000;
 const TASK_MS_MAX = 600_000;
 
-/** What the person who restores knows. It outlives the instances. */
+/** The state that the user who runs the restore has. It outlives the restore's instances. */
 interface Shared {
   ground: Ground;
   world: RestoreWorld<Plane>;
   saved: Backup;
   wanted: (typeof TASKS)[number] | undefined;
-  /** The task that was asked for last. */
+  /** The most recently requested task. */
   last: Shared['wanted'];
 }
 
@@ -66,7 +67,9 @@ export async function tryRestore(choose: Choice): Promise<Verdict> {
   });
 }
 
-/** All of these only grow, and `nothingIsLeft` checks that `--forget` removes them. */
+/**
+ * Excuses higher object counts: they only grow, and `nothingIsLeft` checks that `--forget` removes the extra objects.
+ */
 const excuse: Excuse = ({ object, field, expected, found }) => {
   if (!/^(count|created|deleted)$/.test(field) || Number(found) < Number.parseInt(expected)) return undefined;
   if (object.startsWith('Secret/kube-system/restore-saved.'))
@@ -106,7 +109,8 @@ function restorer(shared: Shared): Program {
     const local = { client: clientOf('admin'), clock, to: 'shop' };
     const plans: Record<(typeof TASKS)[number], () => Promise<Restore>> = {
       restore: () => planRestore({ ...local, ...shared.saved, uuid: () => random.uuid() }),
-      // A restore that is started again after its last write is a second one, and a plain undo would take back only that.
+      // A restore that is restarted after its last write counts as a second restore, and an undo without a number would
+      // revert only that one.
       undo: () => planUndo({ ...local, number: 1 }),
       forget: () => planForget(local),
     };

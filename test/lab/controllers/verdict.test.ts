@@ -1,4 +1,7 @@
-/** No experiment on a controller passes with places that it has not judged, and its times come from patient runs. */
+/**
+ * Tests that no controller experiment passes with unchecked injection points, and that its timeouts are measured in
+ * runs that wait long enough.
+ */
 import test from 'ava';
 import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
 import { withTurns } from '#src/cli/sim/event-loop.ts';
@@ -21,14 +24,17 @@ interface Means {
   /** The number of the run, from 1. */
   run: number;
   has: (name: string) => Promise<boolean>;
-  /** Returns false if the write fails for another reason than an existing object. */
+  /** Creates a ConfigMap. Returns false if the write fails for any reason other than that the object exists. */
   create: (name: string, data?: Record<string, string>) => Promise<boolean>;
-  /** A write that changes nothing. */
+  /** Makes a write that changes nothing. */
   touch: () => Promise<unknown>;
   sleep: (ms: number) => Promise<void>;
 }
 
-/** A target whose controller calls `work` once it sees the order. `isReal`: the engine treats it as a real process. */
+/**
+ * Builds a target whose controller calls `work` once it sees the `order` ConfigMap. With `isReal`, the lab treats it as
+ * a real process.
+ */
 function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } = {}): Target {
   let run = 0;
   const here = { namespace: 'default' };
@@ -66,7 +72,7 @@ function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } =
 const play = (target: Target, more: Partial<Trial> = {}): Promise<Verdict> =>
   examine({ target, variant, story: storyOf(experiment, variant), seed: 1, references: 3, runsMax: 100, ...more });
 
-/** It never creates `second` when it crashes after `first`. */
+/** A buggy controller that never creates `second` if it crashes after creating `first`. */
 const forgetful =
   (pauseMs: (run: number) => number) =>
   async ({ run, has, create, sleep }: Means): Promise<void> => {
@@ -80,7 +86,7 @@ const placesOf = ({ findings }: Verdict): unknown[] => findings.map(({ fault }) 
 
 for (const isReal of [false, true])
   test.serial(
-    `a pause above the default is measured, and the bug behind it found (${isReal ? 'real' : 'simulated'})`,
+    `a controller pause longer than the default quiet time is measured, and the bug after it is found (${isReal ? 'real' : 'simulated'})`,
     async (t) => {
       const slow = forgetful(() => 8000);
       t.deepEqual(placesOf(await play(targetOf(slow, { isReal }))), [], 'the defaults do not see it');
@@ -90,7 +96,7 @@ for (const isReal of [false, true])
     },
   );
 
-test.serial('a controller that is never silent for long is judged with the default times', async (t) => {
+test.serial('a controller that never stays idle for long is checked with the default timeouts', async (t) => {
   const ticking = async ({ create, sleep }: Means): Promise<void> => {
     for (let tick = 0; ; tick += 1, await sleep(7000)) await create(`tick${tick}`);
   };
@@ -98,19 +104,22 @@ test.serial('a controller that is never silent for long is judged with the defau
   t.deepEqual([timing.pauseMs, timing.quietMs, played.length], [undefined, 300, 1]);
 });
 
-test.serial('a retry after a minute is no finding, and raises the patience', async (t) => {
-  const retrying = async ({ create, sleep }: Means): Promise<void> => {
-    while (!((await create('first')) && (await create('second')))) await sleep(60_000);
-  };
-  const lostAnswers = { variant: { ...variant, faults: ['lost-answer' as const] } };
-  t.is((await play(targetOf(retrying, { isReal: true }), lostAnswers)).findings.length, 1, 'the defaults accuse it');
-  const verdict = await play(targetOf(retrying, { isReal: true }), { ...lostAnswers, measuresTimes: true });
-  t.is(outcomeOf(variant, verdict, 0), 'passed');
-  t.true(verdict.timing.patienceMs > 60_000);
-});
+test.serial(
+  'a controller that retries after a minute has no finding, because the measured timeout is raised',
+  async (t) => {
+    const retrying = async ({ create, sleep }: Means): Promise<void> => {
+      while (!((await create('first')) && (await create('second')))) await sleep(60_000);
+    };
+    const lostAnswers = { variant: { ...variant, faults: ['lost-answer' as const] } };
+    t.is((await play(targetOf(retrying, { isReal: true }), lostAnswers)).findings.length, 1, 'the defaults accuse it');
+    const verdict = await play(targetOf(retrying, { isReal: true }), { ...lostAnswers, measuresTimes: true });
+    t.is(outcomeOf(variant, verdict, 0), 'passed');
+    t.true(verdict.timing.patienceMs > 60_000);
+  },
+);
 
 test.serial(
-  'runs without faults that disagree on an object leave the experiment not judged, and name it',
+  'fault-free runs that disagree on an object make the experiment inconclusive, and the report names the object',
   async (t) => {
     const target = () => targetOf(forgetful((run) => (run === 2 ? 5000 : 0)));
     const verdict = await play(target(), { quietMs: 2000, choose: (all) => all.slice(0, 1) });
@@ -125,7 +134,7 @@ test.serial(
 );
 
 test.serial(
-  'a value that only some runs share is a disagreement, and one that each run generates is not',
+  'a value that only some fault-free runs share is a disagreement, but a value that is unique in each run is not',
   async (t) => {
     const target = targetOf(({ run, create }) =>
       create('first', { phase: run === 2 ? 'Pending' : 'Ready', password: `p${run}` }),
@@ -142,32 +151,40 @@ test.serial(
   },
 );
 
-test.serial('a write that only the second run without faults makes is a place, and must be reached', async (t) => {
-  const sometimes = (isExtra: (run: number) => boolean) =>
-    targetOf(async ({ run, create, touch }) => (await create('first')) && isExtra(run) && touch(), { isReal: true });
-  const missed = await play(sometimes((run) => run === 2));
-  t.like(missed.notReached, [{ what: 'patch configmaps order' }]);
-  t.is(conclusionOf(variant, missed, 0), 'not judged: 1 place not reached');
-  t.regex(doubtLines([missed]).join('\n'), /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/);
-  t.is(conclusionOf(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
-  // Run 4 has the other place, so run 7 is the third attempt.
-  t.is(outcomeOf(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
-});
+test.serial(
+  'a write that only the second fault-free run makes is an injection point, and must be reached for the experiment to pass',
+  async (t) => {
+    const sometimes = (isExtra: (run: number) => boolean) =>
+      targetOf(async ({ run, create, touch }) => (await create('first')) && isExtra(run) && touch(), { isReal: true });
+    const missed = await play(sometimes((run) => run === 2));
+    t.like(missed.notReached, [{ what: 'patch configmaps order' }]);
+    t.is(conclusionOf(variant, missed, 0), 'not judged: 1 place not reached');
+    t.regex(doubtLines([missed]).join('\n'), /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/);
+    t.is(conclusionOf(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
+    // Run 4 is used for the other injection point, so run 7 is the third attempt at this one.
+    t.is(outcomeOf(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
+  },
+);
 
-test.serial('an experiment without places is not judged', async (t) => {
+test.serial('an experiment without injection points is inconclusive', async (t) => {
   const verdict = await play(targetOf(() => Promise.resolve()));
   t.is(conclusionOf(variant, verdict, 100), 'not judged: no fault was played');
 });
 
-test.serial('with too little time the most promising place is played, and the rest is not judged', async (t) => {
-  const target = targetOf(async ({ touch, create }) => (await touch()) && (await create('first')) && create('second'));
-  let turns = 0;
-  const verdict = await play(target, { isTimeUp: () => (turns += 1) > 1 });
-  t.like(verdict.played, [{ what: 'create configmaps first' }]);
-  t.is(conclusionOf(variant, verdict, 0), 'not judged: 2 places not played in time');
-  const report = junitOf([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
-  t.regex(report, /<testsuite name="a &#60;b&#62;" tests="4" failures="0" errors="1" skipped="2" time="1.500">/);
-});
+test.serial(
+  'when time runs out, the most promising injection point is run and the rest are reported as not judged',
+  async (t) => {
+    const target = targetOf(
+      async ({ touch, create }) => (await touch()) && (await create('first')) && create('second'),
+    );
+    let turns = 0;
+    const verdict = await play(target, { isTimeUp: () => (turns += 1) > 1 });
+    t.like(verdict.played, [{ what: 'create configmaps first' }]);
+    t.is(conclusionOf(variant, verdict, 0), 'not judged: 2 places not played in time');
+    const report = junitOf([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
+    t.regex(report, /<testsuite name="a &#60;b&#62;" tests="4" failures="0" errors="1" skipped="2" time="1.500">/);
+  },
+);
 
 test.serial('a finding is reported at once, and an interrupted experiment keeps it', async (t) => {
   const stop = new AbortController();

@@ -1,4 +1,4 @@
-/** Fails only in members that join later, which no run without random faults has. */
+/** A rule that throws only in members that join later, which occur only in runs with random faults. */
 export default {
   electionWait({ id, voters, electionTicks, randomBelow }: Member): number {
     if (!voters.includes(id)) throw new Error('it knows voters only');

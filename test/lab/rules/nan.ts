@@ -1,4 +1,4 @@
-/** A wait that is no number, since a word is wrong. */
+/** A rule whose election timeout is NaN because of a misspelled field name. */
 export default {
   electionWait: (member: { electionTick?: number }): number => Math.round(member.electionTick! * 2),
 };

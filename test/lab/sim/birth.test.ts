@@ -1,4 +1,4 @@
-/** A cluster begins and nodes join it, whatever crashes meanwhile. */
+/** Tests that a cluster bootstraps and nodes join it despite crashes along the way. */
 import test from 'ava';
 import { describeNodes } from '#src/lab/sim/node.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
@@ -8,7 +8,10 @@ import { isLong } from './seeds.ts';
 const crashes = 4;
 const seeds = isLong ? 12 : 1;
 
-/** Crash one node a few times within the given time; a moment later it is started again. */
+/**
+ * Bootstraps a cluster while crashing one node a few times within the given period. The node is restarted shortly after
+ * each crash.
+ */
 async function begin(seed: number, victim: string, options: { afterMs: number; withinMs: number }) {
   const cluster = createSimCluster({ seed, nodes: 3, settle: settled });
   const prng = cluster.prng.fork('crashes');
@@ -31,7 +34,7 @@ for (const [title, victim, options] of [
   ['the first node crashes while it writes the first objects', 'n1', { afterMs: 200, withinMs: 500 }],
   ['a node crashes while it joins', 'n2', { afterMs: 300, withinMs: 400 }],
 ] as const) {
-  test(`${title}: the cluster comes up all the same`, async (t) => {
+  test(`${title}: the cluster still comes up`, async (t) => {
     for (let seed = 1; seed <= seeds; seed += 1) {
       const { failure, violations, story } = await begin(seed, victim, options);
       t.is(failure, undefined, `seed ${seed}`);

@@ -1,4 +1,7 @@
-/** The consensus tier: replicas over plain peers, everything that can go wrong, and the same run from the same seed. */
+/**
+ * Tests of the simulator's consensus tier: replicas on a simple peer network, every kind of fault, and identical runs
+ * from the same seed.
+ */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
@@ -18,9 +21,9 @@ const SEEDS: [Profile, number, number][] = [
   ['flaky', 1001, seedsOf(0.8)],
   ['hostile', 2001, seedsOf(1.2)],
 ];
-// Otherwise those of SEEN_ELSEWHERE are judged.
+// Only long test runs use these seeds; ordinary runs check the seeds of SEEN_ELSEWHERE.
 for (const [profile, first, count] of isLong ? SEEDS : []) {
-  test.serial(`${profile}: ${count} seeds show one correct store`, async (t) => {
+  test.serial(`consensus tier, ${profile}: ${count} seeds run without a violation`, async (t) => {
     for (let seed = first; seed < first + count; seed += 1) {
       const { violations, details, counts } = await run(seed, profile, 6000);
       t.deepEqual(violations, [], `kontiki sim --tier consensus --seed ${seed} --profile ${profile}\n${details}`);
@@ -29,13 +32,14 @@ for (const [profile, first, count] of isLong ? SEEDS : []) {
   });
 }
 
-test('a candidate that dies while it writes its vote for itself may give it to another', async (t) => {
+test('it is not a violation when a candidate that crashed before persisting its own vote later votes for another', async (t) => {
   t.deepEqual((await run(700_007, 'hostile', 4800)).violations, []);
 });
 
-// Otherwise a calm seed does (command.test.ts), and SEEN_ELSEWHERE tells what other machines saw.
+// Only in long test runs. Ordinary runs check this with a calm seed (command.test.ts) and with the trace hashes of
+// SEEN_ELSEWHERE.
 if (isLong)
-  test('a seed gives the same events, in one process and in another', async (t) => {
+  test('a consensus seed gives the same trace in this process and in another process', async (t) => {
     const first = await run(20, 'hostile');
     const args = ['src/main.ts', 'sim', '--tier', 'consensus', '--seed', '20', '--profile', 'hostile'];
     const { stdout } = await promisify(execFile)(process.execPath, args);
@@ -43,8 +47,8 @@ if (isLong)
   });
 
 /**
- * What another machine saw of these seeds. Whoever changes on purpose what the core, the log or the simulator do renews
- * them with what the failing test shows; a difference between two machines at one commit is a bug.
+ * The trace hashes that another machine got for these seeds. After an intended change to the core, the log or the
+ * simulator, update them from the failing test's output. A difference between two machines at the same commit is a bug.
  */
 const SEEN_ELSEWHERE: [number, Profile, string][] = [
   [11, 'calm', '33c66bad'],
@@ -52,9 +56,9 @@ const SEEN_ELSEWHERE: [number, Profile, string][] = [
   [13, 'hostile', '70d666d7'],
   [14, 'hostile', '4f23cfb8'],
 ];
-test('seeds show one correct store, and the same events on every machine', async (t) => {
+test('the reference seeds run without a violation and give the same trace hashes on every machine', async (t) => {
   const seen: typeof SEEN_ELSEWHERE = [];
-  // One of each profile: the second hostile seed takes half as long as the first.
+  // Ordinary runs use one seed per profile. The second hostile seed is kept because it takes half as long as the first.
   const wanted = isLong ? SEEN_ELSEWHERE : SEEN_ELSEWHERE.filter(([seed]) => seed !== 13);
   for (const [seed, profile] of wanted) {
     const { traceHash, violations, details, counts } = await run(seed, profile, 4000);
@@ -65,7 +69,7 @@ test('seeds show one correct store, and the same events on every machine', async
   t.deepEqual(seen, wanted);
 });
 
-test('the recorded faults alone bring about the same run', async (t) => {
+test("replaying a run's recorded faults reproduces the same trace", async (t) => {
   for (const seed of isLong ? [11, 12, 13] : [12]) {
     const drawn = await run(seed, 'hostile', isLong ? 6000 : 3000);
     const again = await played(drawn.played);
@@ -74,16 +78,17 @@ test('the recorded faults alone bring about the same run', async (t) => {
   }
 });
 
-test('with the rule `completes`, a majority that one member connects works', async (t) => {
+test('with the rule `completes`, a majority that is connected only through one member makes progress', async (t) => {
   const drawn = drawCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
   const { violations, marks } = await playedWith(drawn, { completes: () => true });
   t.deepEqual(violations, []);
   t.true('raft: candidate was sent the entries that it lacked' in marks);
 });
 
-test('every run has settings and faults of its own; every kind of fault is drawn by some', (t) => {
+test('each seed draws its own settings and faults, and every kind of fault is drawn by some seeds', (t) => {
   const knobs = Array.from({ length: 1000 }, (_, seed) => drawKnobs({ seed, profile: 'hostile' }));
-  // A process that stands still in the middle of a turn is of interest under leases only, and beside no other broken part; a wrong value where there are two voters; who asks to return is seldom met.
+  // These faults are drawn rarely. A stall in the middle of an event-loop turn matters only with lease reads and when
+  // nothing else is broken. A wrong value is injected only with two voters. A removed member seldom asks to rejoin.
   const rare: readonly FaultKind[] = ['stall', 'wrong-value', 'return'];
   const least = (kind: FaultKind): number => (rare.includes(kind) ? 10 : 50);
   for (const kind of drawnKinds) {

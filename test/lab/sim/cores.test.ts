@@ -1,4 +1,7 @@
-/** Protocols of one's own: the examples keep their promises under random faults, and what a core does wrong is told in its own words. */
+/**
+ * Tests of user-written consensus protocols (cores): the examples stay correct under random faults, and a misbehaving
+ * core gets an error in its own terms.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -42,22 +45,25 @@ const EXAMPLES: [string, () => Promise<CoreMaker | undefined>][] = [
   ["Kontiki's Raft alone", () => coreFrom('kontiki')],
 ];
 for (const [name, load] of EXAMPLES)
-  test.serial(`${name} shows one correct store, and the same run from the same seed`, async (t) => {
-    const maker = await load();
-    const seeds = isLong
-      ? Array.from({ length: 200 }, (_, i): [number, Profile] => [i, i % 3 ? 'hostile' : 'flaky'])
-      : SEEDS;
-    for (const [seed, profile] of seeds) {
-      const { violations, details, counts } = await play(maker, drawn(seed, profile));
-      t.deepEqual(violations, [], `seed ${seed} ${profile}\n${details}`);
-      t.true(counts.committed > 1, `seed ${seed}: nothing was decided`);
-    }
-    const one = await play(maker, drawn(8, 'hostile'));
-    const two = await play(maker, drawn(8, 'hostile'));
-    t.is(one.traceHash, two.traceHash);
-  });
+  test.serial(
+    `the example core ${name} runs without a violation and gives the same trace for the same seed`,
+    async (t) => {
+      const maker = await load();
+      const seeds = isLong
+        ? Array.from({ length: 200 }, (_, i): [number, Profile] => [i, i % 3 ? 'hostile' : 'flaky'])
+        : SEEDS;
+      for (const [seed, profile] of seeds) {
+        const { violations, details, counts } = await play(maker, drawn(seed, profile));
+        t.deepEqual(violations, [], `seed ${seed} ${profile}\n${details}`);
+        t.true(counts.committed > 1, `seed ${seed}: nothing was decided`);
+      }
+      const one = await play(maker, drawn(8, 'hostile'));
+      const two = await play(maker, drawn(8, 'hostile'));
+      t.is(one.traceHash, two.traceHash);
+    },
+  );
 
-test.serial('Raft in Python does, too', async (t) => {
+test.serial('the example Raft core in Python runs without a violation', async (t) => {
   const core = await coreFrom({ run: ['python3', 'cluster-config/experiments/cores/raft.py'] });
   const { knobs, ...rest } = drawn(29, 'hostile', isLong ? 4000 : 300);
   const clients = { registers: 1, lists: 0, bank: 0, watchers: 0, locks: 0, thinkMs: 40, padBytes: 0 };
@@ -66,14 +72,15 @@ test.serial('Raft in Python does, too', async (t) => {
   t.true(counts.committed > 1);
 });
 
-// The check heals a quorum that the seed draws, and some seeds must leave the leader out.
+// The folder of the example cores. The test below heals a quorum drawn from the seed, and some seeds must leave the
+// leader out of it.
 const FOLDER = 'cluster-config/experiments/cores';
 for (const [name, core, seeds] of [
   ['raft.ts', resolve(FOLDER, 'raft.ts'), 6],
   ['paxos.ts', resolve(FOLDER, 'paxos.ts'), 6],
   ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
 ] as [string, CoreChoice, number][])
-  test.serial(`in ${name} the others replace a leader that is heard and hears nobody`, async (t) => {
+  test.serial(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
     const saved = (await savedCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
     const world = await WORLDS['replicas']!.load({ core });
     for (let seed = saved.seed; seed < saved.seed + seeds; seed += 1) {
@@ -96,7 +103,7 @@ test.serial('in Multi-Paxos a member that restarts under the same leader catches
   }
 });
 
-test.serial('the search finds a member that forgets its vote only when it restarts', async (t) => {
+test.serial('the search finds the bug in a core that forgets its vote only on restart', async (t) => {
   const make = (start: Start): Core =>
     raft({ ...start, recovered: start.recovered.map((write) => ({ ...(write as object), votedFor: undefined })) });
   const world = replicasWorld({ createHost: createSimHost, core: { make } });
@@ -111,9 +118,9 @@ test.serial('the search finds a member that forgets its vote only when it restar
   t.regex(finding?.broken.message ?? '', /decided different commands in place/);
 });
 
-/** Seeds that have shown it, the quickest first. */
+/** Seeds known to expose the forgotten vote, quickest first. */
 const FORGETFUL = [28, 31, 25];
-test.serial('a member that forgets its vote is found', async (t) => {
+test.serial('random runs find the bug in a core that never stores its vote', async (t) => {
   const make = (start: Start): Core =>
     Object.defineProperty(raft(start), 'votedFor', { get: () => undefined, set() {} });
   for (const seed of FORGETFUL) {
@@ -125,7 +132,7 @@ test.serial('a member that forgets its vote is found', async (t) => {
   t.fail('no seed has shown it');
 });
 
-/** A core that does nothing but this. */
+/** Returns a core that does nothing except what `wrong` overrides. */
 const idle = (wrong: Partial<Core>): Core => ({
   tick: () => undefined,
   receive: () => undefined,
@@ -164,13 +171,13 @@ const WRONG: [string, Partial<Core>, RegExp][] = [
   ],
 ];
 for (const [name, wrong, message] of WRONG)
-  test.serial(`a core that ${name} is told so`, async (t) => {
+  test.serial(`a core that ${name} fails with an error that says so`, async (t) => {
     const { violations } = await play({ make: () => idle(wrong) }, drawn(3, 'calm'));
     t.is(violations[0]?.kind, 'rule');
     t.regex(violations[0]?.message ?? '', message);
   });
 
-test.serial('messages that multiply end the run', async (t) => {
+test.serial('a core whose messages multiply without bound ends the run with an error', async (t) => {
   const make = ({ self, members }: Start): Core => {
     const greetings = members.filter((to) => to !== self).map((to) => ({ to, message: 0 }));
     const works = [{ sendNow: greetings }];
@@ -184,19 +191,22 @@ test.serial('messages that multiply end the run', async (t) => {
   t.regex(violations[0]?.message ?? '', /do not come to rest: \d+ events in \d+ ms/);
 });
 
-test.serial('what a program does wrong is told with its last words', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'kt-cores-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  const programs: [string, RegExp][] = [
-    ['echo ouch >&2; exit 3', /the program '.*' has ended; last output: ouch/],
-    ['read line; echo hello; read line', /the program wrote "hello": not a JSON object/],
-  ];
-  for (const [script, message] of programs) {
-    const path = join(folder, 'core.sh');
-    writeFileSync(path, script);
-    const { violations } = await play(await coreFrom({ run: ['sh', path] }), drawn(3, 'calm'));
-    t.regex(violations[0]?.message ?? '', message);
-  }
-  const { violations } = await play(await coreFrom({ run: ['no-such-program'] }), drawn(3, 'calm'));
-  t.regex(violations[0]?.message ?? '', /cannot be started: is it installed\?/);
-});
+test.serial(
+  'an external core that exits, writes invalid output or cannot start is reported with its output',
+  async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'kt-cores-'));
+    t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+    const programs: [string, RegExp][] = [
+      ['echo ouch >&2; exit 3', /the program '.*' has ended; last output: ouch/],
+      ['read line; echo hello; read line', /the program wrote "hello": not a JSON object/],
+    ];
+    for (const [script, message] of programs) {
+      const path = join(folder, 'core.sh');
+      writeFileSync(path, script);
+      const { violations } = await play(await coreFrom({ run: ['sh', path] }), drawn(3, 'calm'));
+      t.regex(violations[0]?.message ?? '', message);
+    }
+    const { violations } = await play(await coreFrom({ run: ['no-such-program'] }), drawn(3, 'calm'));
+    t.regex(violations[0]?.message ?? '', /cannot be started: is it installed\?/);
+  },
+);

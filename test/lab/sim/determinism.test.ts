@@ -1,4 +1,4 @@
-/** Whole nodes with faults do the same in two runs of one seed. */
+/** Tests that simulations of full nodes with faults are identical in two runs of the same seed. */
 import test from 'ava';
 import { runSimulation } from '#src/lab/sim/run.ts';
 import { settled } from '#src/cli/sim/event-loop.ts';
@@ -10,10 +10,13 @@ const RUNS = [
   [1, 'calm'],
 ] as const;
 for (const [seed, profile] of isLong ? RUNS : RUNS.slice(0, 1)) {
-  test.serial(`a second time in one process a seed gives the same events (${profile}, seed ${seed})`, async (t) => {
-    const options = { seed, profile, settle: settled, writes: isLong ? 60 : 30, leaderChanges: isLong ? 2 : 1 };
-    const result = await runSimulation(options);
-    t.deepEqual(result.violations, [], result.details);
-    t.deepEqual(await runSimulation(options), result);
-  });
+  test.serial(
+    `a full-node simulation gives the same result when run twice in one process (${profile}, seed ${seed})`,
+    async (t) => {
+      const options = { seed, profile, settle: settled, writes: isLong ? 60 : 30, leaderChanges: isLong ? 2 : 1 };
+      const result = await runSimulation(options);
+      t.deepEqual(result.violations, [], result.details);
+      t.deepEqual(await runSimulation(options), result);
+    },
+  );
 }

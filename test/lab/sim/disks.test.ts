@@ -1,4 +1,7 @@
-/** Disks that lie and disks that write elsewhere, on one node of a run (src/lab/sim/consensus/rot.ts). */
+/**
+ * Tests of disks that acknowledge writes they then lose, and of disks that misdirect writes, on one node of a run
+ * (src/lab/sim/consensus/rot.ts).
+ */
 import test from 'ava';
 import { played } from '#src/cli/sim/consensus.ts';
 import { drawCase, type ConsensusCase } from '#src/lab/sim/consensus/run.ts';
@@ -8,8 +11,8 @@ import { isLong } from './seeds.ts';
 const safetyMs = 8000;
 
 /**
- * Hostile seeds that have drawn it: first those that showed most when last looked at, then all from 1 on. `npm run test:long`
- * plays every one of them; else it is enough when `isSeen` says so.
+ * Yields the hostile cases whose settings satisfy `holds`: first the seeds known to show the most, then all seeds from
+ * 1 on. `npm run test:long` runs all of them; otherwise the generator stops once `isSeen` returns true.
  */
 function* casesWith(
   holds: (knobs: Knobs) => boolean,
@@ -26,7 +29,7 @@ function* casesWith(
   }
 }
 
-test('a disk that lies harms nobody, and its node learns of what it lost', async (t) => {
+test('a disk that loses acknowledged writes causes no violation, and its node detects the loss', async (t) => {
   const seen = { lost: 0, learned: 0, undone: 0 };
   const isSeen = (): boolean => seen.lost > (isLong ? 5 : 1) && seen.learned > 0 && seen.undone > 0;
   const liars = casesWith(({ liar }) => liar !== undefined, { known: [308], count: 25, isSeen });
@@ -40,14 +43,15 @@ test('a disk that lies harms nobody, and its node learns of what it lost', async
   t.true(isSeen(), JSON.stringify(seen));
 });
 
-// Seeds that failed before a heartbeat could tell a member of its loss: its leader took it for complete, for ever.
+// Regression seeds for the case where a leader believes forever that a member's log is complete, unless a heartbeat
+// reveals the loss to the member.
 for (const seed of isLong ? [1186, 1191] : [])
-  test(`a member whose disk lied comes level again under the same leader (hostile ${seed})`, async (t) => {
+  test(`a member whose disk lost acknowledged writes catches up under the same leader (hostile ${seed})`, async (t) => {
     const { violations, details } = await played(drawCase({ seed, profile: 'hostile', safetyMs }));
     t.deepEqual(violations, [], details);
   });
 
-test('writes and reads that went to the wrong place are found by checksums and positions, and mended', async (t) => {
+test('misdirected disk writes and reads are detected by checksums and positions, and repaired', async (t) => {
   let times = 0;
   const isSeen = (): boolean => times > 5;
   const strays = casesWith(({ weights }) => weights.misdirected !== undefined, {

@@ -1,4 +1,4 @@
-/** Clusters of clusters: the members of a federation on the disks of simulated clusters, from a seed. */
+/** Seeded tests of a federation whose members store their state on the disks of simulated clusters. */
 import test from 'ava';
 
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
@@ -14,13 +14,16 @@ async function run(seed: number, faultsMs: number): Promise<FederationResult> {
   }
 }
 
-test.serial('clusters lose their leaders, are cut off and heal: no acknowledged record is lost', async (t) => {
-  const seen = new Set<string>();
-  for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
-    const result = await run(seed, isLong ? 60_000 : 15_000);
-    t.deepEqual(result.violations, [], `seed ${seed}`);
-    t.true(result.acknowledged > 50, `seed ${seed}: ${result.acknowledged} writes were acknowledged`);
-    for (const kind of Object.keys(result.faults)) seen.add(kind);
-  }
-  t.true(seen.size > FEDERATION_FAULTS.length / 2);
-});
+test.serial(
+  'a federation loses no acknowledged record when clusters lose their leaders, are partitioned and heal',
+  async (t) => {
+    const seen = new Set<string>();
+    for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
+      const result = await run(seed, isLong ? 60_000 : 15_000);
+      t.deepEqual(result.violations, [], `seed ${seed}`);
+      t.true(result.acknowledged > 50, `seed ${seed}: ${result.acknowledged} writes were acknowledged`);
+      for (const kind of Object.keys(result.faults)) seen.add(kind);
+    }
+    t.true(seen.size > FEDERATION_FAULTS.length / 2);
+  },
+);

@@ -1,6 +1,7 @@
 /**
- * Whole nodes, as a bad week treats them: crashes, power cuts, partitions, pauses and slow disks. Hostile seeds add power cuts of all
- * nodes, one-way partitions, failing syncs, full disks and jumping clocks. That a seed gives the same events twice shows determinism.test.ts.
+ * Seeded tests of full nodes under crashes, power cuts, partitions, pauses and slow disks. Hostile seeds add power cuts
+ * of all nodes, one-way partitions, failing syncs, full disks and clock jumps. determinism.test.ts checks that a seed
+ * gives the same events twice.
  */
 import test from 'ava';
 import { testSeeds } from './node-seeds.ts';

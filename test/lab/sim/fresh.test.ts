@@ -1,6 +1,6 @@
 /**
- * Runs of full length. `npm run test:long` takes seeds that nobody has played, each day its own: what fails there was found
- * by chance, is real, and replays by the command in the message. Otherwise one that is the same each time.
+ * Full-length simulation runs. `npm run test:long` uses new seeds each day: a failure there was found by chance, is
+ * real, and can be replayed with the command in the message. Ordinary test runs use one fixed seed.
  */
 import test from 'ava';
 import { played } from '#src/cli/sim/consensus.ts';
@@ -17,9 +17,14 @@ const LOTS: [Profile, number, number][] = isLong
       ['flaky', first + 500, seedsOf(0.15)],
     ]
   : [['hostile', first, 1]];
-/** With so many seeds every common situation has to come up: a search that does not get there finds nothing there. */
+/**
+ * With this many seeds, every common coverage mark must be reached, because runs cannot find bugs in situations that
+ * they never reach.
+ */
 const SEEDS_FOR_COVERAGE = 100;
-/** Each comes up in fewer than one hostile run of ten; the tests of its folder bring it about. */
+/**
+ * The coverage marks that fewer than one hostile run in ten reaches. The unit tests of each mark's folder cover them.
+ */
 const RARE_MARKS = [
   'raft: append paused by a full window',
   'raft: answer to a read of an earlier life ignored',
@@ -56,7 +61,7 @@ const RARE_MARKS = [
   'wal: snapshot file left by a save that did not finish',
 ];
 
-test(`seeds from ${first} on show one correct store; many come to every situation that is not rare`, async (t) => {
+test(`seeds from ${first} on run without a violation, and with enough seeds reach every coverage mark that is not rare`, async (t) => {
   const met = new Set<string>();
   for (const [profile, from, count] of LOTS) {
     for (let seed = from; seed < from + count; seed += 1) {

@@ -1,4 +1,7 @@
-/** Whose disk it is: old copies, lost disks and clones under a name that is in use (docs/developers/raft-traps.md A3.12). */
+/**
+ * Tests of node identity: old disk copies, lost disks and clones that start under a name already in use
+ * (docs/developers/raft-traps.md A3.12).
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { DiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -6,10 +9,10 @@ import type { SimNode } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { isLong } from './seeds.ts';
 
-/** What is on a disk now, as a copy of its files would have it. */
+/** Returns the current content of a node's disk, as a copy of its files would have it. */
 const copyOf = ({ process }: SimNode): DiskMedium | undefined => process?.disk.afterPowerCut(createPrng(1));
 
-/** A supervisor starts what has ended again and again for so long. */
+/** How long the simulated supervisor keeps restarting a node that has exited. */
 const patienceMs = isLong ? 20_000 : 10_000;
 
 async function upWith(seed: number): Promise<Stage> {
@@ -19,7 +22,7 @@ async function upWith(seed: number): Promise<Stage> {
   return stage;
 }
 
-/** The three are as they were and work. */
+/** Asserts that the named nodes are unchanged and working. */
 async function allWell(t: ExecutionContext, stage: Stage, names = ['n1', 'n2', 'n3']): Promise<void> {
   await stage.until('all ready', () => names.every((name) => stage.status(name)?.ready === true));
   t.is(stage.members, 'n1 n2 n3');
@@ -27,7 +30,7 @@ async function allWell(t: ExecutionContext, stage: Stage, names = ['n1', 'n2', '
 }
 
 for (const seed of isLong ? [1, 2, 3] : [1]) {
-  test(`an old copy of a disk is refused however often it is started (seed ${seed})`, async (t) => {
+  test(`a node started from an old copy of its disk is rejected however often it restarts (seed ${seed})`, async (t) => {
     const stage = await upWith(seed);
     const { cluster } = stage;
     const [victim = ''] = stage.followers;
@@ -52,7 +55,7 @@ for (const seed of isLong ? [1, 2, 3] : [1]) {
     t.deepEqual(cluster.violations, []);
   });
 
-  test(`a clone beside the original is found out, for ever, and the original stays (seed ${seed})`, async (t) => {
+  test(`a clone started next to the original node is rejected permanently, and the original keeps running (seed ${seed})`, async (t) => {
     const stage = await upWith(seed);
     const { cluster } = stage;
     const [victim = ''] = stage.followers;
@@ -62,7 +65,7 @@ for (const seed of isLong ? [1, 2, 3] : [1]) {
     await stage.until('found out', () => clone.fatals.some((why) => why.includes('a copy of')));
     await allWell(t, stage);
     t.deepEqual(original.fatals, []);
-    // The original's connections break while the other one knocks.
+    // Break the original's connections while the clone keeps trying to connect.
     for (let i = 0; i < (isLong ? 4 : 2); i += 1) {
       stage.isolate(victim);
       await stage.pass(1500);
@@ -70,7 +73,7 @@ for (const seed of isLong ? [1, 2, 3] : [1]) {
       await allWell(t, stage);
     }
     t.deepEqual(original.fatals, []);
-    // And when the original is gone the clone does not take its place.
+    // The clone must not take the original's place even after the original is gone.
     cluster.crash(victim, 'power');
     const others = ['n1', 'n2', 'n3'].filter((name) => name !== victim);
     await stage.pass(patienceMs);
@@ -83,7 +86,7 @@ for (const seed of isLong ? [1, 2, 3] : [1]) {
   });
 }
 
-test('the lost disk of the first node makes a cluster of its own, which no member takes for theirs', async (t) => {
+test('a first node that lost its disk bootstraps a separate cluster, which the other members do not join', async (t) => {
   const stage = await upWith(4);
   const { cluster } = stage;
   const node = cluster.node('n1');

@@ -1,4 +1,4 @@
-/** Histories of one register: what could have been, and what could not. */
+/** Tests of the linearizability checker with possible and impossible histories of one register. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import {
@@ -61,22 +61,23 @@ const BAD: [string, Op[]][] = [
   ['a create refused by nothing', [at(create('a', 'refused'), 1, 2)]],
 ];
 for (const [title, history] of GOOD)
-  test(`could be: ${title}`, (t) => t.true(checkLinearizable(registerModel, history).linearizable));
+  test(`a history is linearizable: ${title}`, (t) => t.true(checkLinearizable(registerModel, history).linearizable));
 for (const [title, history] of BAD)
-  test(`could not be: ${title}`, (t) => t.false(checkLinearizable(registerModel, history).linearizable));
+  test(`a history is not linearizable: ${title}`, (t) =>
+    t.false(checkLinearizable(registerModel, history).linearizable));
 
-test('a failure names the answer that fits nowhere and the longest order before it', (t) => {
+test('a linearizability failure names the operation that fits nowhere and the longest valid order before it', (t) => {
   const verdict = checkLinearizable(registerModel, BAD[2]![1]);
   t.like(verdict, { linearizable: false, stuck: { input: { type: 'read', token: 'a' } } });
   t.is(verdict.linearizable === false ? verdict.after.length : 0, 2);
 });
 
-/** Every order that real time allows, tried one after the other. */
+/** A reference checker that tries every order that real time allows. */
 function bruteForce(operations: readonly Op[]): boolean {
   const search = (state: { token: string | undefined }, left: readonly Op[]): boolean => {
     if (left.every((one) => one.completedAt === undefined)) return true;
     return left.some((one) => {
-      // Nobody who ended before it began may still be left.
+      // An operation can go next only if no remaining operation completed before it began.
       if (left.some((other) => other !== one && (other.completedAt ?? Infinity) < one.invokedAt)) return false;
       const next = registerModel.step(state, one.input);
       return (
@@ -101,13 +102,13 @@ const input: fc.Arbitrary<RegisterInput> = fc.oneof(
   fc.record({ type: fc.constant('delete' as const), outcome }),
 );
 
-test('random histories: the same verdict as trying every order', (t) => {
+test('checkLinearizable agrees with a brute-force checker on random histories', (t) => {
   let good = 0;
   let bad = 0;
   const history = fc.array(fc.record({ input, from: fc.nat(40), length: fc.nat(12) }), { maxLength: 6 });
   fc.assert(
     fc.property(history, (drawn) => {
-      // Places of their own for all beginnings and ends.
+      // Give every invocation and completion a distinct timestamp.
       const operations = drawn.map(({ input: one, from, length }, i): Op => {
         const open = 'outcome' in one && one.outcome === 'unknown';
         const start = from + i / 100;

@@ -1,11 +1,11 @@
-/** Transactions over lists: every anomaly by its name, and histories that have none. */
+/** Tests of the list-append transaction checker: it names each anomaly, and finds none in valid histories. */
 import test from 'ava';
 import { checkListAppend, type ListOperation, type ListTransaction } from '#src/lab/sim/list-append.ts';
 
 const r = (key: string, ...list: string[]): ListOperation => ({ type: 'read', key, list });
 const a = (key: string, element: string): ListOperation => ({ type: 'append', key, element });
 let clock = 0;
-/** One after the other in real time, unless `from` and `to` say otherwise. */
+/** Builds a transaction. Transactions follow each other in real time unless `more` overrides their times. */
 function T(id: string, operations: ListOperation[], more: Partial<ListTransaction> = {}): ListTransaction {
   clock += 2;
   return { id, operations, outcome: 'ok', invokedAt: clock, completedAt: clock + 1, ...more };
@@ -13,7 +13,7 @@ function T(id: string, operations: ListOperation[], more: Partial<ListTransactio
 const atOnce = { invokedAt: 0, completedAt: 1e6 };
 const names = (transactions: ListTransaction[]): string[] => checkListAppend(transactions).map(({ name }) => name);
 
-test('transactions one after the other have no anomaly', (t) => {
+test('checkListAppend finds no anomaly in sequential transactions', (t) => {
   t.deepEqual(
     names([
       T('1', [r('x'), a('x', 'p')]),
@@ -24,7 +24,7 @@ test('transactions one after the other have no anomaly', (t) => {
   );
 });
 
-test('transactions at once may take any order, the unanswered too', (t) => {
+test('checkListAppend allows any order for concurrent transactions, including those with an unknown outcome', (t) => {
   t.deepEqual(
     names([
       T('1', [a('x', 'p')], atOnce),
@@ -90,14 +90,15 @@ const NAMED: [string, ListTransaction[]][] = [
   ['internal', [T('1', [a('x', 'p'), r('x')])]],
 ];
 for (const [name, transactions] of NAMED)
-  test(`${name} is called so`, (t) => t.true(names(transactions).includes(name), names(transactions).join()));
+  test(`checkListAppend reports the anomaly ${name} under that name`, (t) =>
+    t.true(names(transactions).includes(name), names(transactions).join()));
 
-test('a circle is told edge by edge', (t) => {
+test('checkListAppend describes a dependency cycle edge by edge', (t) => {
   const [found] = checkListAppend(NAMED[3]![1]);
   t.regex(found?.message ?? '', /^[12] -wr-> [12] -wr-> [12]$/);
 });
 
-test("a refused transaction and one without effect are in nobody's way", (t) => {
+test('checkListAppend finds no anomaly when a transaction was rejected or had no effect', (t) => {
   t.deepEqual(
     names([
       T('1', [r('x'), a('x', 'p')]),

@@ -1,6 +1,6 @@
 /**
- * Planted mistakes, and that the consensus tier finds each within a few short runs. `kontiki sim --mutants` hunts for them
- * without knowing any seed.
+ * Tests that the consensus tier finds each planted bug within a few short runs. `kontiki sim --mutants` searches for
+ * them without known seeds.
  */
 import test from 'ava';
 import { played } from '#src/cli/sim/consensus.ts';
@@ -10,12 +10,17 @@ import type { Violation } from '#src/lab/sim/history.ts';
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { isLong } from './seeds.ts';
 
-/** All but one show in one seed of two hundred or oftener. */
+/** The most seeds tried per planted bug. All bugs but one appear in at least one seed out of 200. */
 const SEEDS_MAX = 1500;
 const safetyMs = 6000;
-/** With what showed it when it was last hunted, and the seed that did: any change of a run moves the seeds. */
+/**
+ * A planted bug with the violation, profile and seed that last exposed it. Any change to the simulation changes which
+ * seeds do.
+ */
 type Found = [ReplicaMutation, Violation['kind'], Profile, number];
-/** One of each kind of violation, so that a whole test run proves each check. These seeds are quick to play. */
+/**
+ * One planted bug per kind of violation, so that an ordinary test run exercises each checker. These seeds run quickly.
+ */
 const EACH_KIND: Found[] = [
   ['late-timers-wait-for-ever', 'liveness', 'hostile', 6],
   ['lost-watch-event', 'watch', 'hostile', 2],
@@ -25,8 +30,9 @@ const EACH_KIND: Found[] = [
   ['truncate-on-stale-append', 'consensus', 'flaky', 6],
 ];
 /**
- * Hunted by `npm run test:long` alone: after a change of the core one can take minutes to find again. A whole test run has a trap
- * for each mistake of the core (test/consensus/raft/traps.test.ts) and of the log (test/consensus/wal/mutations.test.ts).
+ * Planted bugs that only `npm run test:long` searches for, because after a change to the core one can take minutes to
+ * find again. Ordinary test runs have a targeted test for each planted bug of the core
+ * (test/consensus/raft/traps.test.ts) and of the log (test/consensus/wal/mutations.test.ts).
  */
 const OTHERS: Found[] = [
   ['ack-before-sync', 'consensus', 'hostile', 1],
@@ -70,7 +76,7 @@ const OTHERS: Found[] = [
   ['vote-under-live-leader', 'consensus', 'hostile', 19],
   ['vote-within-lease', 'consensus', 'hostile', 17],
 ];
-/** Random runs are not known to find these. The search does (search/worlds.test.ts). */
+/** Planted bugs that random runs are not known to find. The guided search finds them (search/worlds.test.ts). */
 const NEVER: ReplicaMutation[] = [
   ...(['leads-before-own-vote', 'candidate-takes-older-log', 'candidate-cuts-within-term', 'cut-raises-term'] as const),
   ...(['candidate-takes-own-term', 'missing-repeats-batch', 'missing-during-snapshot'] as const),
@@ -78,14 +84,14 @@ const NEVER: ReplicaMutation[] = [
   ...(['doubt-asks-former-voters', 'learner-ahead-of-voters'] as const),
 ];
 
-test('every mistake that can be planted is here', (t) => {
+test('every replica mutation is listed in this test file', (t) => {
   const here = [...[...EACH_KIND, ...OTHERS].map(([mutation]) => mutation), ...NEVER];
   t.deepEqual(here.toSorted(), [...REPLICA_MUTATIONS].toSorted());
 });
 
 const sound = new Map<string, boolean>();
 
-/** Whether the seed passes with nothing planted; many mistakes share one. */
+/** Returns whether the seed passes without a planted bug. The result is cached, because many bugs share a seed. */
 async function isSound(profile: Profile, seed: number): Promise<boolean> {
   const key = `${profile} ${seed}`;
   const known = sound.get(key) ?? (await played(drawCase({ profile, seed, safetyMs }))).violations.length === 0;
@@ -93,19 +99,19 @@ async function isSound(profile: Profile, seed: number): Promise<boolean> {
   return known;
 }
 
-/** The seed that is known to show it, then all from the first on. */
+/** Yields the seed known to expose the bug, then all seeds from the first on. */
 function* tries(profile: Profile, seed: number): Generator<{ profile: Profile; seed: number }> {
   yield { profile, seed };
   for (let next = 1; next <= SEEDS_MAX; next += 1) yield { profile: next % 3 === 0 ? 'flaky' : 'hostile', seed: next };
 }
 
 for (const [mutation, kind, profile, known] of isLong ? [...EACH_KIND, ...OTHERS] : EACH_KIND) {
-  test.serial(`${mutation} is found`, async (t) => {
+  test.serial(`the consensus tier finds the planted bug ${mutation}`, async (t) => {
     for (const one of tries(profile, known)) {
       const { violations } = await played(drawCase({ ...one, safetyMs, mutations: [mutation] }));
       const [first] = violations;
       if (first === undefined) continue;
-      // A seed that fails without the mistake says nothing of it.
+      // A seed that also fails without the planted bug proves nothing about it.
       if (!(await isSound(one.profile, one.seed))) continue;
       t.log(`${one.profile} seed ${one.seed}: ${first.kind}: ${first.message}`);
       t.true([kind, 'consensus', 'linearizability', 'transactions', 'diverged'].includes(first.kind), first.message);

@@ -1,6 +1,7 @@
 /**
- * Five planted mistakes: what the simulator is worth. Each must be found within a bounded number of seeds. A whole test run plants
- * one that is drawn and one that is scripted; mutations-consensus.test.ts has one for each check.
+ * Tests that the full-node simulator finds five planted bugs, each within a bounded number of seeds. An ordinary test
+ * run plants one bug found by random faults and one found by a script; mutations-consensus.test.ts has one for each
+ * checker.
  */
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
@@ -13,14 +14,17 @@ import { isLong } from './seeds.ts';
 const found = (violations: Violation[], kinds: Violation['kind'][]): boolean =>
   violations.some(({ kind }) => kinds.includes(kind));
 
-/** Found by faults drawn from the seed, like any mistake of ours would be. The seed at which it showed last comes first. */
+/**
+ * Planted bugs that are found by random faults, as a real bug would be. The seed that last exposed each one is tried
+ * first.
+ */
 const DRAWN: [ReplicaMutation, 'flaky' | 'hostile', number, Violation['kind'][], number][] = [
   ['lost-watch-event', 'flaky', 3, ['watch'], 1],
   ['ack-before-sync', 'hostile', 20, ['consensus', 'lost', 'diverged'], 11],
 ];
-// A whole test run sees the first of them in command.test.ts.
+// An ordinary test run covers the first of these bugs in command.test.ts.
 for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
-  test.serial(`${mutation} is found by ${profile} faults within ${seedsMax} seeds`, async (t) => {
+  test.serial(`the planted bug ${mutation} is found by ${profile} faults within ${seedsMax} seeds`, async (t) => {
     for (const seed of [known, ...Array.from({ length: seedsMax }, (_, i) => i + 1)]) {
       const { violations } = await runSeed(seed, profile, { mutations: [mutation] });
       if (!found(violations, kinds)) continue;
@@ -32,7 +36,10 @@ for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
   });
 }
 
-/** Rare enough by chance that a script brings them about; the cluster and the checkers are the same. */
+/**
+ * Planted bugs that random faults expose so rarely that a script triggers them. The cluster and the checkers are the
+ * same.
+ */
 const SCRIPTED: [ReplicaMutation, string, Script, Violation['kind'][]][] = [
   ['vote-not-durable', 'a voter forgets its vote', forgottenVote, ['consensus']],
   ['commit-old-term-by-counting', 'Raft figure 8', figureEight, ['consensus']],
@@ -40,14 +47,17 @@ const SCRIPTED: [ReplicaMutation, string, Script, Violation['kind'][]][] = [
 ];
 const SCRIPT_SEEDS_MAX = 8;
 for (const [mutation, title, script, kinds] of isLong ? SCRIPTED : SCRIPTED.slice(0, 1)) {
-  test.serial(`${mutation} is found: ${title}; without it the same script shows nothing`, async (t) => {
-    for (let seed = 1; seed <= SCRIPT_SEEDS_MAX; seed += 1) {
-      const result = await playSeed(script, seed, [mutation]);
-      if (result instanceof NotPlayed || !found(result, kinds)) continue;
-      t.log(`seed ${seed}: ${result[0]?.message}`);
-      t.deepEqual(await playSeed(script, seed, []), []);
-      return;
-    }
-    t.fail(`${SCRIPT_SEEDS_MAX} seeds did not find it`);
-  });
+  test.serial(
+    `the planted bug ${mutation} is found when ${title}, and the same script passes without it`,
+    async (t) => {
+      for (let seed = 1; seed <= SCRIPT_SEEDS_MAX; seed += 1) {
+        const result = await playSeed(script, seed, [mutation]);
+        if (result instanceof NotPlayed || !found(result, kinds)) continue;
+        t.log(`seed ${seed}: ${result[0]?.message}`);
+        t.deepEqual(await playSeed(script, seed, []), []);
+        return;
+      }
+      t.fail(`${SCRIPT_SEEDS_MAX} seeds did not find it`);
+    },
+  );
 }

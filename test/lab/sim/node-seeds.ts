@@ -1,11 +1,11 @@
-/** Runs of seeds with whole nodes, for the test files that share them out. */
+/** Helpers that run seeds with full nodes, for the test files that divide the seeds among them. */
 import type { TestFn } from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
 import { runSimulation, type SimResult } from '#src/lab/sim/run.ts';
 import { settled } from '#src/cli/sim/event-loop.ts';
 
-/** Most clusters have three nodes. */
+/** Returns the cluster size for a seed: five nodes for every fifth seed, otherwise three. */
 const nodesOf = (seed: number): number => (seed % 5 === 0 ? 5 : 3);
 
 export function runSeed(
@@ -16,7 +16,7 @@ export function runSeed(
   return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), settle: settled });
 }
 
-/** What to type to see it again. */
+/** Returns the command that reproduces a run. */
 export function replay({ seed }: SimResult, profile: Profile): string {
   return `npm run -s kontiki -- sim --seed ${seed} --profile ${profile} --nodes ${nodesOf(seed)}`;
 }
@@ -29,7 +29,7 @@ export function testSeeds(
   const lot = 5;
   for (let from = first; from < first + count; from += lot) {
     const to = Math.min(from + lot, first + count) - 1;
-    test.serial(`${profile} seeds ${from} to ${to}: clients see one correct store`, async (t) => {
+    test.serial(`full nodes, ${profile} seeds ${from} to ${to}: clients observe no violation`, async (t) => {
       for (let seed = from; seed <= to; seed += 1) {
         const result = await runSeed(seed, profile, { writes });
         t.deepEqual(result.violations, [], `${replay(result, profile)}\n${result.details}`);

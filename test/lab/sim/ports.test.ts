@@ -1,4 +1,6 @@
-/** The simulated ports beyond their contract: time that we move, crashes that a seed decides. */
+/**
+ * Tests of the simulated ports beyond their shared contract: virtual time, and crashes whose effects a seed decides.
+ */
 import test from 'ava';
 
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -7,7 +9,7 @@ import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { runEvents, runFor, settle } from '#test/support/virtual.ts';
 
-test('a fast clock reaches its timers early, by its own time exactly', async (t) => {
+test('a simulated clock that runs fast fires its timers early in world time, and on time by its own reading', async (t) => {
   const world = createWorld();
   const fast = world.clock({ driftPpm: 100_000 });
   const fired: number[] = [];
@@ -17,7 +19,7 @@ test('a fast clock reaches its timers early, by its own time exactly', async (t)
   t.is(Math.round(fast.monotonicMs()), 220);
 });
 
-test('wall clocks differ by node and jump; monotonic time and timers do not notice', (t) => {
+test('simulated wall clocks can differ by node and jump without affecting monotonic time', (t) => {
   const world = createWorld();
   const right = world.clock();
   const wrong = world.clock({ wallOffsetMs: -60_000 });
@@ -27,7 +29,7 @@ test('wall clocks differ by node and jump; monotonic time and timers do not noti
   t.is(right.monotonicMs(), wrong.monotonicMs());
 });
 
-test('the end of a turn comes before everything else that is due', async (t) => {
+test('an endOfTurn callback runs before all other callbacks that are due', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const order: string[] = [];
@@ -41,7 +43,7 @@ test('the end of a turn comes before everything else that is due', async (t) => 
   t.deepEqual(order, ['turn', 'end of turn', 'next', 'soon']);
 });
 
-test('a paused node does nothing and catches up in order; a revoked one never does', async (t) => {
+test('a paused clock fires its timers in order after it resumes, and a revoked clock never fires them', async (t) => {
   const world = createWorld();
   const slow = world.clock();
   const dead = world.clock();
@@ -58,7 +60,7 @@ test('a paused node does nothing and catches up in order; a revoked one never do
   t.deepEqual(fired, ['one', 'two']);
 });
 
-test('a loaded node does all later, in order, and each turn whole', async (t) => {
+test('a clock under simulated load delays all callbacks, keeps their order, and does not split an event-loop turn', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const seen: string[] = [];
@@ -77,7 +79,7 @@ test('a loaded node does all later, in order, and each turn whole', async (t) =>
   t.deepEqual(seen, ['timer 30', 'end 30', 'message 30', 'soon 50', 'timer 80']);
 });
 
-test('cancelled timers neither count nor move time', (t) => {
+test('cancelled timers are not counted and do not advance virtual time', (t) => {
   const world = createWorld();
   world.after(50, () => undefined).cancel();
   t.is(world.size(), 0);
@@ -85,7 +87,7 @@ test('cancelled timers neither count nor move time', (t) => {
   t.is(world.nowMs(), 0);
 });
 
-test('the same seed gives the same numbers, and a fork does not depend on what was drawn', (t) => {
+test('a forked PRNG depends only on its seed and name, not on the numbers drawn before', (t) => {
   const a = createPrng(42);
   const b = createPrng(42);
   b.uint32();
@@ -96,7 +98,10 @@ test('the same seed gives the same numbers, and a fork does not depend on what w
 
 const pattern = (byte: number, length = 2048): Uint8Array => new Uint8Array(length).fill(byte);
 
-/** Synced ones, then unsynced twos over them; what a crash leaves, one digit a sector, '-' when the file is gone. */
+/**
+ * Writes and syncs ones, overwrites them with unsynced twos, and crashes. Returns one digit per surviving sector, or
+ * '-' if the file is gone.
+ */
 async function afterCrash(seed: number, kind: 'power' | 'process', options: { nameSynced: boolean }): Promise<string> {
   const world = createWorld();
   const base: SimDiskOptions = { clock: world.clock(), prng: createPrng(seed) };
@@ -119,7 +124,7 @@ async function digits(disk: SimDisk): Promise<string> {
   return [0, 512, 1024, 1536].map((at) => bytes[at]).join('');
 }
 
-test('a power cut keeps what was synced, and of the rest nothing, all, a front part or scattered sectors', async (t) => {
+test('a simulated power cut keeps synced data, and of unsynced data keeps none, all, a prefix or scattered sectors', async (t) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 60; seed += 1) seen.add(await afterCrash(seed, 'power', { nameSynced: true }));
   for (const want of ['1111', '2222']) t.true(seen.has(want), `${want} never happened`);
@@ -138,18 +143,18 @@ test('a power cut keeps what was synced, and of the rest nothing, all, a front p
   t.is(await afterCrash(5, 'power', { nameSynced: true }), await afterCrash(5, 'power', { nameSynced: true }));
 });
 
-test('a name is durable only when its directory was synced', async (t) => {
+test('on the simulated disk, a file name is durable only after its directory is synced', async (t) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 30; seed += 1) seen.add(await afterCrash(seed, 'power', { nameSynced: false }));
   t.true(seen.has('-'), 'the name was never lost');
   t.true(seen.size > 1, 'the name was always lost');
 });
 
-test('kill -9 keeps what the kernel was given', async (t) => {
+test('a simulated kill -9 keeps all data that was written to the kernel, even unsynced', async (t) => {
   for (let seed = 1; seed <= 10; seed += 1) t.is(await afterCrash(seed, 'process', { nameSynced: false }), '2222');
 });
 
-test('after a failed sync a second one succeeds and is worth nothing', async (t) => {
+test('after a failed sync on the simulated disk, a second sync succeeds without making the data durable', async (t) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 20; seed += 1) {
     const world = createWorld();
@@ -167,7 +172,7 @@ test('after a failed sync a second one succeeds and is worth nothing', async (t)
   t.true([...seen].some((one) => one !== '2222'));
 });
 
-test('a crashed disk answers nothing any more, and the next incarnation is not touched by it', async (t) => {
+test('a crashed simulated disk completes no pending call and does not affect the next incarnation', async (t) => {
   const world = createWorld();
   const base: SimDiskOptions = { clock: world.clock(), prng: createPrng(1) };
   const disk = createSimDisk(base);
@@ -182,7 +187,7 @@ test('a crashed disk answers nothing any more, and the next incarnation is not t
   t.true(await settle(world, next.exists('f')));
 });
 
-test('the log in memory keeps level, subsystem and fields of every scope in order', (t) => {
+test('the simulated log keeps the level, subsystem and fields of the lines of all scopes, in order', (t) => {
   const log = createSimLog(createWorld().clock());
   log.scope('raft').info('one', { term: 1 });
   log.warn('two');

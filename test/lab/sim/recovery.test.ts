@@ -1,6 +1,6 @@
 /**
- * Quorum loss and forced recovery (docs/developers/raft-traps.md A3.27): a majority is lost for ever, `kontiki recover` makes
- * a new cluster of what is left, the lost majority comes back with its old disks.
+ * Tests of quorum loss and forced recovery (docs/developers/raft-traps.md A3.27): a majority is lost, `kontiki recover`
+ * builds a new cluster from the surviving disks, and the lost majority then returns with its old disks.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -19,7 +19,7 @@ import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
 
-/** Objects of the API, of whatever kind. */
+/** The key range of all API objects, of any kind. */
 const objects = { from: '/registry/', to: '/registry0', limit: 0, bytesMax: Infinity };
 
 type Left = Leftover & { disk: SimDisk };
@@ -49,7 +49,7 @@ function toolsOf(cluster: SimCluster, seed: number): Parameters<typeof beginAnew
 const contents = (view: StoreView): Map<string, string> =>
   new Map(view.range(objects).items.map(({ key, value }) => [key, new TextDecoder().decode(value.bytes)]));
 
-/** Clients write, then the power goes everywhere and only some disks are left. */
+/** Lets clients write, then cuts the power on all nodes and keeps only a minority of the disks. */
 async function disaster(seed: number, nodes: number): Promise<{ stage: Stage; left: string[]; lost: string[] }> {
   const stage = new Stage({ seed, nodes });
   const { cluster } = stage;
@@ -59,7 +59,7 @@ async function disaster(seed: number, nodes: number): Promise<{ stage: Stage; le
   const prng = createPrng(seed, 'disaster');
   const names = cluster.nodes.map(({ name }) => name);
   const left = names.toSorted(() => prng.below(3) - 1).slice(0, Math.ceil(nodes / 2) - 1);
-  // What is left may be what was behind.
+  // The surviving node may be one that had fallen behind.
   await stage.pass(1000 + prng.below(500));
   if (prng.chance(0.5)) stage.isolate(left[0] ?? '');
   await stage.pass(200 + prng.below(500));
@@ -71,7 +71,7 @@ async function disaster(seed: number, nodes: number): Promise<{ stage: Stage; le
   return { stage, left, lost: names.filter((name) => !left.includes(name)) };
 }
 
-/** What a later survivor knows to be committed is in what was chosen. */
+/** Asserts that the chosen log contains every entry that any survivor knows to be committed. */
 function checkChoice(t: ExecutionContext, best: Held, held: readonly Held[]): void {
   for (const { found, opened } of held) {
     const committed = Math.min(found.hardState.commitIndex, found.entries.at(-1)?.index ?? 0);
@@ -88,7 +88,7 @@ const DISASTERS: [seed: number, nodes: number][] = [
   [3, 5],
 ];
 for (const [seed, nodes] of isLong ? DISASTERS : DISASTERS.slice(0, 1)) {
-  test(`of ${nodes} nodes a majority is lost: what was kept is there, and the lost ones are not believed (seed ${seed})`, async (t) => {
+  test(`recovery after losing a majority of ${nodes} nodes keeps the surviving data, and the old nodes cannot rejoin with old disks (seed ${seed})`, async (t) => {
     const { stage, left, lost } = await disaster(seed, nodes);
     const { cluster } = stage;
     const { world } = cluster;
@@ -115,7 +115,7 @@ for (const [seed, nodes] of isLong ? DISASTERS : DISASTERS.slice(0, 1)) {
     for (const [key, text] of kept) if (key.startsWith('/registry/core/configmaps/')) t.is(now.get(key), text);
     t.true(view.revision > oldRevision + 900_000_000, 'no client takes new state for old');
 
-    // All that was lost comes back, and is a quorum of the old cluster.
+    // All lost nodes return, and they form a quorum of the old cluster.
     for (const name of [...lost, ...left]) cluster.start(name);
     await stage.pass(15_000);
     const status = stage.status(chosen);
@@ -125,7 +125,7 @@ for (const [seed, nodes] of isLong ? DISASTERS : DISASTERS.slice(0, 1)) {
     t.true(status?.peers.every(({ connected }) => !connected));
     for (const name of [...lost, ...left]) if (name !== chosen) t.not(stage.status(name)?.clusterId, clusterId);
 
-    // With empty disks they come in, under their names.
+    // With empty disks, the old nodes can join the new cluster under their old names.
     const server = `https://${cluster.node(chosen).host}:${apiPort}`;
     const token = await settle(world, readToken(cluster, 'n1'));
     for (const name of [...lost, ...left].filter((one) => one !== chosen)) {
@@ -142,7 +142,7 @@ for (const [seed, nodes] of isLong ? DISASTERS : DISASTERS.slice(0, 1)) {
   });
 }
 
-/** The last of three servers begins anew; the agent `a1` has run a Pod before. */
+/** Recovers a new cluster from the last of three servers, after the agent `a1` has run a Pod. */
 async function recoveredWithAgent(seed: number): Promise<{ stage: Stage; containers: () => string[] }> {
   const stage = new Stage({ seed, nodes: 3, agents: 1 });
   const { cluster } = stage;
@@ -168,7 +168,7 @@ function agentOf(stage: Stage): { server?: string; clusterId: string } | undefin
   return process?.stage === 'running' ? (process.node.status() as { clusterId: string }) : undefined;
 }
 
-test('agents come back by themselves to a cluster that began anew, with what runs there, and stay after a restart', async (t) => {
+test('agents reconnect to a recovered cluster by themselves, keep their containers, and stay with it after a restart', async (t) => {
   const { stage, containers } = await recoveredWithAgent(21);
   const { cluster } = stage;
   const before = containers();
@@ -178,7 +178,7 @@ test('agents come back by themselves to a cluster that began anew, with what run
     stage.status('n3')?.agents?.[0]?.unready ?? '',
     /has not reconnected since .* kontiki join TOKEN@HOST:PORT --anew/,
   );
-  // Until it notices the crash, it may still count itself as one of the old n3's.
+  // Until the agent notices the crash, it may still consider itself connected to the old n3.
   const isBack = (): boolean => agentOf(stage)?.clusterId === stage.status('n3')?.clusterId;
   await stage.until('the agent', () => isBack() && agentOf(stage)?.server === 'n3', 60_000);
   await stage.until('shown as ready', () => stage.status('n3')?.agents?.[0]?.ready === true, 10_000);
@@ -193,7 +193,7 @@ test('agents come back by themselves to a cluster that began anew, with what run
   await stage.until('told', () => told.test(stage.status('n1')?.leaderless ?? ''), 30_000);
 });
 
-test('an agent whose servers live does not follow one that was restored beside them', async (t) => {
+test('an agent whose servers are still running does not switch to a recovered cluster running next to them', async (t) => {
   const { stage } = await recoveredWithAgent(22);
   const { cluster } = stage;
   for (const name of ['n1', 'n2', 'n3']) cluster.start(name);
@@ -204,7 +204,7 @@ test('an agent whose servers live does not follow one that was restored beside t
   t.false(stage.status('n3')?.agents?.[0]?.ready);
 });
 
-/** Of three nodes two are lost. Two tests begin anew on copies of the disk that is left. */
+/** Sets up three nodes of which two are lost. Two tests recover from copies of the surviving disk. */
 async function lastOfThree(): Promise<{ cluster: SimCluster; name: string; copy: (seed: number) => DiskMedium }> {
   const { stage, left } = await disaster(5, 3);
   const { cluster } = stage;
@@ -215,7 +215,7 @@ async function lastOfThree(): Promise<{ cluster: SimCluster; name: string; copy:
 }
 let last: ReturnType<typeof lastOfThree> | undefined;
 
-test.serial('a node whose log was repaired once begins anew as well, without the damaged files', async (t) => {
+test.serial('a node whose log was once repaired can be recovered, and the damaged files are dropped', async (t) => {
   const { cluster, name: left, copy } = await (last ??= lastOfThree());
   const { world } = cluster;
   cluster.node(left).medium = copy(1);
@@ -235,7 +235,7 @@ test.serial('a node whose log was repaired once begins anew as well, without the
 });
 
 test.serial(
-  'a recovery that is cut off anywhere leaves a directory that says so, and is done again from the copy',
+  'a recovery interrupted at any point leaves a directory marked as unfinished, and can be repeated from the copy',
   async (t) => {
     const { cluster, name, copy } = await (last ??= lastOfThree());
     const states = { untouched: 0, unfinished: 0, done: 0 };
@@ -249,7 +249,7 @@ test.serial(
   },
 );
 
-/** Begin anew on this disk, which loses its power after so many calls, and start a node on what is left. */
+/** Runs a recovery on this disk, cuts its power after `calls` disk calls, and starts a node on what remains. */
 async function cutOff(
   cluster: SimCluster,
   name: string,
@@ -279,7 +279,8 @@ async function cutOff(
   const started = node.process?.stage === 'running' ? node.process.node.status() : undefined;
   if (started === undefined && !/was interrupted/.test(node.fatals[0] ?? ''))
     throw new Error(`after ${calls} calls: ${node.fatals.join('; ')}`);
-  // With its old name it has all that it had; with a new one the state is the whole one.
+  // With the old cluster id the node must still have its whole log; with a new id it must have the complete recovered
+  // state.
   if (started?.clusterId === old && started.replica.lastIndex < held.lastIndex)
     throw new Error(`after ${calls} calls it forgot what it had promised`);
   if (started !== undefined && started.clusterId !== old) {
@@ -293,7 +294,7 @@ async function cutOff(
   return started === undefined ? 'unfinished' : started.clusterId === old ? 'untouched' : 'done';
 }
 
-/** From the first node's disk, as an operator has it. */
+/** Reads the join token from a node's disk, as an operator would. */
 async function readToken(cluster: SimCluster, name: string): Promise<string> {
   const disk = cluster.node(name).process?.disk;
   if (disk === undefined) throw new Error(`${name} does not run`);

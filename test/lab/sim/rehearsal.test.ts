@@ -1,4 +1,4 @@
-/** A rehearsal of a restore says PASS for a state that works, and names what is wrong with another one. */
+/** Tests that a restore rehearsal passes for a working state, and names what is wrong with a broken one. */
 import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { ApiClient } from '#src/lab/sim/api-client.ts';
@@ -48,7 +48,10 @@ interface Saved {
   header: { clusterKey: string; term: number; takenAtMs: number; voters: string[] };
 }
 
-/** As with a real cluster, simulated nodes cannot open by themselves what it has sealed. */
+/**
+ * Use separate encryption, so that, as with a real cluster, the rehearsal's simulated nodes cannot decrypt the saved
+ * data on their own.
+ */
 const made = createSimCrypto({ clock: { wallMs: () => Date.UTC(2026, 5, 1) }, prng: createPrng(5) });
 const real = (context: string): string => `real ${context}`;
 const SEALING: Pick<Crypto, 'seal' | 'open' | 'sealNow' | 'openNow'> = {
@@ -58,7 +61,7 @@ const SEALING: Pick<Crypto, 'seal' | 'open' | 'sealNow' | 'openNow'> = {
   openNow: (key, sealed, context) => made.openNow(key, sealed, real(context)),
 };
 
-/** A cluster of two nodes with a Deployment that is ready. */
+/** Saves the state of a two-node cluster with a ready Deployment. */
 async function save(): Promise<Saved> {
   const cluster = createSimCluster({ seed: 77, nodes: 2, settle: settled, sealing: SEALING });
   await cluster.up();
@@ -95,7 +98,7 @@ const failedIn = (t: ExecutionContext, { checks }: RehearsalResult): string => {
   return checks.flatMap(({ isOk, what, said }) => (isOk ? [] : [`${what}: ${said.join('; ')}`])).join('\n');
 };
 
-/** Puts another value in place of a stored one. */
+/** Replaces the stored value of a key with `change` applied to it. */
 function replace(store: Store, key: string, change: (text: string) => string): void {
   const text = new TextDecoder().decode(store.get(key)?.bytes);
   const changed = change(text);
@@ -104,15 +107,18 @@ function replace(store: Store, key: string, change: (text: string) => string): v
   applyAlone(store, 100, [{ type: 'put', key, head: encode(head), tail: encode(tail) }], 'test');
 }
 
-test.serial('the Pods of a good state are back on three nodes, with the Secret that they need', async (t) => {
-  const result = await play((store) => t.true(isSealed(store.get(SECRET_KEY)!)));
-  t.is(failedIn(t, result), '');
-  t.like(result.workloads, [{ name: 'Deployment default/web', before: 2, now: 2 }]);
-  t.true((result.readyMs ?? Infinity) < 60_000);
-});
+test.serial(
+  'a restore rehearsal of a good state brings the Pods back on three nodes, with the Secret that they need',
+  async (t) => {
+    const result = await play((store) => t.true(isSealed(store.get(SECRET_KEY)!)));
+    t.is(failedIn(t, result), '');
+    t.like(result.workloads, [{ name: 'Deployment default/web', before: 2, now: 2 }]);
+    t.true((result.readyMs ?? Infinity) < 60_000);
+  },
+);
 
 test.serial(
-  'an object that is not valid is named, and one that does not open, and Pods that do not come back',
+  'a restore rehearsal names an invalid object, an object that cannot be decrypted, and Pods that do not come back',
   async (t) => {
     const result = await play((store) => {
       replace(store, KEY, (text) => text.replace('"revisionHistoryLimit":10', '"revisionHistoryLimit":-1'));
@@ -129,7 +135,7 @@ test.serial(
   },
 );
 
-test.serial('a key that does not open the trust roots is told', async (t) => {
+test.serial('a restore rehearsal reports a cluster key that does not decrypt the trust roots', async (t) => {
   const result = await play((_store, header) => (header.clusterKey = '00'.repeat(32)));
   t.regex(failedIn(t, result), /the key does not decrypt the trust roots/);
 });

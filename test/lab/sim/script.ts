@@ -1,4 +1,7 @@
-/** Fault scripts: what must go wrong, and when, for one planted mistake to show; on the same cluster and checkers as the seeds. */
+/**
+ * Support for fault scripts, which inject exactly the faults that one planted bug needs to appear. They use the same
+ * cluster and checkers as seeded runs.
+ */
 import { ApiClient, configMapsPath, revisionOf, type TokenObject } from '#src/lab/sim/api-client.ts';
 import { describeNodes, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster } from '#src/lab/sim/cluster.ts';
@@ -8,7 +11,7 @@ import { finalsOf } from '#src/lab/sim/run.ts';
 import type { Replica, ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { settled } from '#src/cli/sim/event-loop.ts';
 
-/** The script could not be played to its end with this seed; another one may do. */
+/** Thrown when a script cannot run to its end with this seed. Another seed may work. */
 export class NotPlayed extends Error {}
 
 export class Stage {
@@ -41,7 +44,7 @@ export class Stage {
     return best;
   }
 
-  /** The leader first. */
+  /** Returns the names of the three nodes, leader first. */
   roles(): [string, string, string] {
     const leader = this.leader().name;
     const [a = '', b = ''] = this.cluster.nodes.map(({ name }) => name).filter((name) => name !== leader);
@@ -78,7 +81,7 @@ export class Stage {
     return client;
   }
 
-  /** Create one object; the operation is complete when the answer has come. */
+  /** Creates one object. The operation is complete when the response has arrived. */
   create(client: ApiClient, key: string, token = `token-${key}`): { write: WriteOperation; done: () => boolean } {
     const write: WriteOperation = {
       type: 'write',
@@ -143,7 +146,7 @@ export interface Script {
   play: (stage: Stage) => Promise<void>;
 }
 
-/** Violations of one seed; 'not played' when the script could not be followed. */
+/** Runs a script with one seed and returns the violations, or `NotPlayed` if the script could not run to its end. */
 export async function playSeed(
   script: Script,
   seed: number,

@@ -1,16 +1,17 @@
-/** The scripts, each the shortest story in which its mistake does harm. */
+/** The fault scripts. Each is the shortest scenario in which its planted bug does harm. */
 import type { Script } from './script.ts';
 
 /**
- * Two leaders of one term: a voter answers before its vote is on the disk, loses its power, forgets,
- * and votes again.
+ * Produces two leaders in one term: a voter responds before its vote is on disk, loses power, forgets the vote, and
+ * votes again.
  */
 export const forgottenVote: Script = {
   async play(stage) {
     const { cluster } = stage;
     const [old, a, b] = stage.roles();
     const term = stage.replica(old).raft.currentTerm;
-    // Slow enough that an answer overtakes the disk, quick enough to stand for election.
+    // The disk is slow enough for the response to overtake the sync, yet fast enough for the node to stand for
+    // election.
     for (const name of [a, b]) stage.disk(name).faults.syncDelayMs = 150;
     stage.isolate(old);
     await stage.until(() => stage.leads(a, term) || stage.leads(b, term));
@@ -26,8 +27,8 @@ export const forgottenVote: Script = {
 };
 
 /**
- * Raft figure 8: an entry of an old term reaches a majority under a new leader, and is overwritten
- * by a leader whose last entry is of a later term. One entry a message, as in the figure.
+ * Raft figure 8: an entry of an old term reaches a majority under a new leader, and is overwritten by a leader whose
+ * last entry has a later term. Each message carries one entry, as in the figure.
  */
 export const figureEight: Script = {
   replica: { appendBytesMax: 1 },
@@ -47,7 +48,7 @@ export const figureEight: Script = {
     cluster.network.partition(s2, s3);
     await stage.until(() => stage.replica(s3).raft.log.persistedIndex > before, 500);
     cluster.crash(s3, 'power');
-    // (c) S1 is back, leads, and brings its old entry to S2: a majority has it.
+    // (c) S1 restarts, becomes leader, and replicates its old entry to S2, so a majority has it.
     stage.heal();
     cluster.start(s1);
     await stage.until(() => stage.leads(s1, term));
@@ -56,7 +57,7 @@ export const figureEight: Script = {
     cluster.network.partition(s1, s2);
     await stage.pass(5);
     cluster.crash(s1, 'power');
-    // (d) S3 is back, is elected by S2 for its later term, and overwrites it.
+    // (d) S3 restarts, is elected by S2 because of its later term, and overwrites the entry.
     stage.heal();
     cluster.start(s3);
     await stage.until(() => stage.leads(s3, term) || stage.leads(s2, term));
@@ -67,8 +68,8 @@ export const figureEight: Script = {
 };
 
 /**
- * A create is executed, the object deleted, and the create executed again: the node that asked has
- * not seen the first, for it waits for a snapshot, and asks the next leader.
+ * Executes a create, a delete, and then the same create again. The node that forwarded the create has not seen its
+ * result, because it is waiting for a snapshot, and so resends it to the next leader.
  */
 export const askedTwice: Script = {
   replica: { snapshotEntries: 10, trailingEntries: 1, laggingBytes: 1 },
@@ -76,12 +77,12 @@ export const askedTwice: Script = {
     const { cluster } = stage;
     const [leader, asked, third] = stage.roles();
     const term = stage.replica(leader).raft.currentTerm;
-    // The asked node falls behind the log, and gets no snapshot for a while.
+    // The node that receives the request falls behind the log and gets no snapshot for a while.
     await stage.createMany(asked, 'session', 1);
     cluster.network.refuseBulk(asked, true);
     stage.isolate(asked);
     await stage.createMany(leader, 'behind', 25);
-    // Until the links are given up: what they hold back would still arrive.
+    // Wait until the links time out; otherwise the messages that they hold back would still arrive.
     await stage.pass(7000);
     stage.heal();
     await stage.until(() => stage.replica(asked).raft.leader === leader);
@@ -97,7 +98,7 @@ export const askedTwice: Script = {
     await stage.pass(500);
     cluster.network.refuseBulk(asked, false);
     await stage.until(done);
-    // Whoever finds the object gone makes it anew; it would be in the way of nobody.
+    // A client that finds the object deleted creates it again, which must not conflict with anything.
     const again = stage.create(stage.client(stage.leader().name), 'twice', 'token-again');
     await stage.until(again.done);
     await stage.pass(2000);

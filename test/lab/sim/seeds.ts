@@ -1,10 +1,13 @@
-/** How much of it a test run plays. Imports nothing: a file that plays replicas alone starts without the whole program. */
+/**
+ * Settings for how many seeds a test run uses. This file imports nothing, so that tests of replicas alone start without
+ * loading the whole program.
+ */
 
-/** Only `npm run test:long` and whoever sets KONTIKI_SEEDS wait for what takes many minutes. */
+/** Whether to run the tests that take many minutes. True under `npm run test:long` or when KONTIKI_SEEDS is set. */
 export const isLong = process.env['KONTIKI_SEEDS'] !== undefined;
 
-/** A whole test run plays one seed of each kind. */
+/** The number of seeds to run. An ordinary test run uses one seed of each kind. */
 const seedsWanted = Number(process.env['KONTIKI_SEEDS'] ?? 1);
 
-/** So many of all seeds: `share` is a fraction. At least one. */
+/** Returns the fraction `share` of the configured number of seeds, and at least one. */
 export const seedsOf = (share: number): number => Math.max(1, Math.round(seedsWanted * share));

@@ -1,4 +1,4 @@
-/** Federations with their workloads, from a seed: the real code of whole clusters in several sites. */
+/** Seeded tests of federations with workloads, running the real code of whole clusters in several sites. */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { experimentFrom } from '#src/cli/lab/file.ts';
@@ -12,10 +12,10 @@ import { isLong, seedsOf } from './seeds.ts';
 const federationKinds = definitions();
 
 test.serial(
-  'sites are lost and back: all that was acknowledged stays, and each planted mistake is found',
+  'a federation keeps all acknowledged edits when sites fail and return, and each planted bug is found',
   async (t) => {
     await withTurns(async (settle) => {
-      // One world for all of it, since most of the time goes into the beginning. This one is quick to play.
+      // Use one simulation for all checks, because startup takes most of the time. This seed runs quickly.
       const run = new SitesRun({ seed: 4, rounds: 1, federationKinds, settle });
       await run.play();
       const { violations, story, edits } = run.result();
@@ -30,7 +30,7 @@ test.serial(
 );
 
 if (isLong) {
-  test.serial('more seeds of federations', async (t) => {
+  test.serial('federation simulations with further flaky and hostile seeds have no violation', async (t) => {
     for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
       const profile = seed % 2 === 0 ? 'flaky' : 'hostile';
       const { violations, story } = await withTurns((settle) => runSites({ seed, profile, federationKinds, settle }));
@@ -46,7 +46,7 @@ if (isLong) {
     for (const variant of variants) {
       const { ending, why, samples, worldHash } = await new Player().play({ world, variant, seed: 1 });
       t.is(ending, 'measured', why.join());
-      // Replicas that are packed into few clusters may be elsewhere.
+      // Replicas that are packed into few clusters may not be on the lost site at all.
       const isSpread = variant.settings['replicaDivisionPreference'] === 'Weighted';
       const [replacedMs = 0] = samples['replacedMs'] ?? [];
       if (isSpread)

@@ -1,6 +1,7 @@
 /**
- * Shrunk failures, kept for ever: each file is a case (`kontiki sim --faults file` plays it) and what it must show.
- * With a planted mistake the violation; without it, and for mistakes of ours that were mended, nothing.
+ * Regression tests from shrunk failures. Each file holds a case (`kontiki sim --faults file` runs it) and its expected
+ * result. With a planted bug the case must show the violation. Without it, and for real bugs that were fixed, it must
+ * show none.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
@@ -20,7 +21,8 @@ for (const name of readdirSync(directory).filter((one) => one.endsWith('.json'))
     if (told.mutations.length > 0) {
       const { violations, virtualMs } = await played(told);
       t.is(violations[0]?.kind, kind as never, 'the planted mistake is not found any more');
-      // That the mistake makes the difference shows in twice the time that it took to be found.
+      // To show that the planted bug causes the violation, it is enough to run without it for twice the time that the
+      // violation took to appear.
       if (!isLong) knobs = { ...knobs, safetyMs: Math.min(knobs.safetyMs, 2 * virtualMs) };
     }
     const { violations, details } = await played({ ...told, knobs, mutations: [] });

@@ -1,4 +1,4 @@
-/** The simulated network beyond its contract: partitions, crashes and who notices what. */
+/** Tests of the simulated network beyond the transport contract: partitions, crashes, and which side notices them. */
 import test from 'ava';
 import type { Link } from '#src/base/ports/transport.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -55,7 +55,7 @@ async function twoNodes() {
 
 const frame = (n: number): Uint8Array => new Uint8Array([n]);
 
-test('a cut way holds frames back, one way only, and gives them in order when it heals in time', async (t) => {
+test('a one-way partition holds back frames in that direction only, and delivers them in order if it heals in time', async (t) => {
   const { world, network, got, dial, farEnd } = await twoNodes();
   const link = await dial();
   const back: number[] = [];
@@ -71,7 +71,7 @@ test('a cut way holds frames back, one way only, and gives them in order when it
   t.deepEqual(got, [1, 2, 3]);
 });
 
-test('when a cut does not heal the sender gives up, and what was held back never arrives', async (t) => {
+test('when a partition does not heal, the sender closes the link and the held frames never arrive', async (t) => {
   const { world, network, got, closed, dial } = await twoNodes();
   const link = await dial();
   network.partition('a', 'b');
@@ -83,7 +83,7 @@ test('when a cut does not heal the sender gives up, and what was held back never
   t.deepEqual(got, []);
 });
 
-test('behind a cut a connection times out; where nobody listens it is refused', async (t) => {
+test('a dial across a partition times out, and a dial to a node that is not listening is refused', async (t) => {
   const { network, dial } = await twoNodes();
   network.partition('a', 'b');
   await t.throwsAsync(dial(), { code: 'NETWORK_TIMEOUT' });
@@ -92,7 +92,7 @@ test('behind a cut a connection times out; where nobody listens it is refused', 
   await t.throwsAsync(dial(), { code: 'NETWORK_UNREACHABLE' });
 });
 
-test('kill -9 closes its connections; a power cut is silent until the machine is back', async (t) => {
+test("kill -9 closes a node's connections at once, but after a power cut the peer notices only when the machine is back", async (t) => {
   const killed = await twoNodes();
   await killed.dial();
   killed.clocks.a.revoke();
@@ -113,7 +113,7 @@ test('kill -9 closes its connections; a power cut is silent until the machine is
   t.deepEqual(closed, ['b: the connection broke'], 'its new kernel knows no such connection');
 });
 
-test('a paused process takes what has come when it goes on', async (t) => {
+test('a paused process receives the frames that arrived in the meantime when it resumes', async (t) => {
   const { world, clocks, got, dial } = await twoNodes();
   const link = await dial();
   clocks.a.pause();

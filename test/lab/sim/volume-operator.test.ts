@@ -1,4 +1,4 @@
-/** A replicated volume from a seed, with an operator's actions as faults. */
+/** Seeded tests of a replicated volume, with an operator's actions injected as faults. */
 import test from 'ava';
 
 import { OPERATOR_ACTIONS, runOperator, type OperatorAction } from '#src/lab/sim/volumes/operator.ts';
@@ -7,7 +7,7 @@ import { seedsOf } from './seeds.ts';
 
 const FAULTS_MS = 150_000;
 
-test("flushed data is in use or set aside, and 'kontiki volume' is true of the disks, whatever an operator does", async (t) => {
+test("under any operator actions, flushed data stays in use or is set aside, and 'kontiki volume' matches the disks", async (t) => {
   const seen = new Set<string>();
   let setAside = 0;
   for (let seed = 1; seed <= seedsOf(25); seed += 1) {
@@ -20,7 +20,7 @@ test("flushed data is in use or set aside, and 'kontiki volume' is true of the d
   t.true(setAside > 0);
 });
 
-/** Each mistake with the actions that show it. */
+/** The operator actions that expose each planted bug. */
 const SHOWN_BY: Record<RecordMutation, OperatorAction[]> = {
   'flush-under-the-old-mark': ['recover'],
   'unknown-writes-overwritten': ['recover'],
@@ -31,7 +31,7 @@ const SHOWN_BY: Record<RecordMutation, OperatorAction[]> = {
 const SEEDS_MAX = 300;
 
 for (const mutation of RECORD_MUTATIONS)
-  test(`the mistake is found: ${mutation}`, async (t) => {
+  test(`the volume operator simulation finds the planted bug ${mutation}`, async (t) => {
     const run = { faultsMs: FAULTS_MS, actions: SHOWN_BY[mutation] };
     for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
       if ((await runOperator({ seed, ...run, mutation })).violations.length === 0) continue;

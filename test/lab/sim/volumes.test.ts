@@ -1,11 +1,11 @@
-/** A replicated volume from a seed: one writer, its copies, and all that can happen to them. */
+/** Seeded tests of a replicated volume: one writer, its volume copies, and every fault that can affect them. */
 import test from 'ava';
 
 import { runVolume, VOLUME_FAULTS, type VolumeFault } from '#src/lab/sim/volumes/run.ts';
 import { VOLUME_MUTATIONS, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
-test('what was flushed is there, no read is old, and all copies become whole', async (t) => {
+test('under random faults a replicated volume keeps flushed data, returns no stale read, and resyncs all copies', async (t) => {
   const seen = new Set<string>();
   let flushes = 0;
   let cuts = 0;
@@ -25,7 +25,7 @@ test('what was flushed is there, no read is old, and all copies become whole', a
   t.true(seen.size > VOLUME_FAULTS.length / 2, [...seen].join(', '));
 });
 
-/** Each mistake with the faults that show it, and the seed from which it is looked for. */
+/** For each planted bug, the first seed to try and the faults that expose it. */
 const SHOWN_BY: Record<VolumeMutation, [seed: number, ...faults: VolumeFault[]]> = {
   'old-writer-obeyed': [21, 'no-cluster', 'second-writer', 'link'],
   'late-messages-obeyed': [3, 'reset'],
@@ -52,7 +52,7 @@ const SHOWN_BY: Record<VolumeMutation, [seed: number, ...faults: VolumeFault[]]>
 const SEEDS_MAX = 300;
 
 for (const mutation of VOLUME_MUTATIONS)
-  test(`the mistake is found: ${mutation}`, async (t) => {
+  test(`the volume simulation finds the planted bug ${mutation}`, async (t) => {
     const [from, ...faults] = SHOWN_BY[mutation];
     const run = { faultsMs: 60_000, mutation, faults, cuts: mutation.startsWith('cut-') };
     for (let seed = from; seed < from + SEEDS_MAX; seed += 1)

@@ -1,4 +1,4 @@
-/** `kontiki sim --search` and `--replay` as they are typed. */
+/** Tests of the `kontiki sim --search` and `--replay` command lines. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,18 +23,21 @@ async function printed(...args: string[]): Promise<{ code: number; text: string 
   }
 }
 
-test.serial('a finding is told as a story and saved, and the saved case tells the same', async (t) => {
-  const file = join(folder, 'case.json');
-  const found = await printed('--search', '--world', 'core', '--mutation', 'vote-for-shorter-log', '--json', file);
-  t.is(found.code, 1);
-  t.regex(found.text, /^ +\d+\. n\d gets from n\d a vote in term \d → leads in term \d/m);
-  t.regex(found.text, /^✘ Leader Completeness: .*\nagain: .* sim --replay .*case\.json$/m);
-  const again = await printed('--replay', file);
-  t.is(again.code, 1);
-  t.true(found.text.includes(again.text));
-});
+test.serial(
+  'sim --search prints a finding step by step and saves it, and --replay of the saved case prints the same steps',
+  async (t) => {
+    const file = join(folder, 'case.json');
+    const found = await printed('--search', '--world', 'core', '--mutation', 'vote-for-shorter-log', '--json', file);
+    t.is(found.code, 1);
+    t.regex(found.text, /^ +\d+\. n\d gets from n\d a vote in term \d → leads in term \d/m);
+    t.regex(found.text, /^✘ Leader Completeness: .*\nagain: .* sim --replay .*case\.json$/m);
+    const again = await printed('--replay', file);
+    t.is(again.code, 1);
+    t.true(found.text.includes(again.text));
+  },
+);
 
-test.serial('without a finding it says what it has covered, and what not', async (t) => {
+test.serial('sim --search without a finding reports what it covered and what it never reached', async (t) => {
   const { code, text } = await printed('--search', '--world', 'core', '--seconds', '1');
   t.is(code, 0);
   t.regex(
@@ -44,14 +47,14 @@ test.serial('without a finding it says what it has covered, and what not', async
   t.regex(text, /^ {2}never reached: raft: /m);
 });
 
-test.serial('it finds the mistake in rules of your own', async (t) => {
+test.serial('sim --search finds the bug in user-supplied rules', async (t) => {
   const rules = 'test/lab/rules/never-stands.ts';
   const { code, text } = await printed('--search', '--world', 'core', '--rules', rules);
   t.is(code, 1);
   t.regex(text, /^✘ Liveness: /m);
 });
 
-test.serial('it finds the mistake in a core of your own', async (t) => {
+test.serial('sim --search finds the bug in a user-supplied core', async (t) => {
   const file = join(folder, 'hasty-raft.mts');
   const example = readFileSync('cluster-config/experiments/cores/raft.ts', 'utf8');
   writeFileSync(file, example.replace('matches[Math.floor(matches.length / 2)]', 'matches[0]'));
@@ -60,7 +63,7 @@ test.serial('it finds the mistake in a core of your own', async (t) => {
   t.regex(text, /^✘ (consensus|diverged|linearizability|rule)/m);
 });
 
-test.serial('flags that do not fit, and files that are no case, are refused', async (t) => {
+test.serial('sim --search and --replay reject incompatible flags and invalid case files', async (t) => {
   const file = join(folder, 'other.json');
   writeFileSync(file, '{ "world": "core", "setup": {}, "steps": [] }');
   const refusals: [string[], RegExp][] = [
@@ -79,7 +82,7 @@ test.serial('flags that do not fit, and files that are no case, are refused', as
   for (const [args, message] of refusals) await t.throwsAsync(simCommand(args), { message, instanceOf: UsageError });
 });
 
-test.serial('other rules can be tried on a case, and steps that are then not possible are named', async (t) => {
+test.serial('sim --replay accepts other rules for a case, and lists the steps that are then impossible', async (t) => {
   const { code, text } = await printed('--replay', CUT, '--rules', 'test/lab/rules/never-stands.ts');
   t.is(code, 0);
   t.regex(text, /^ +\d+\. not possible here: \{"do":"deliver"/m);
@@ -87,14 +90,14 @@ test.serial('other rules can be tried on a case, and steps that are then not pos
   t.regex(text, /2\{123\+4\} makes n1, n2, n3 voters/);
 });
 
-test.serial('a stale read of whole replicas is told, under a plain verdict', async (t) => {
+test.serial('sim --replay reports a stale read in the replicas world, followed by a one-line verdict', async (t) => {
   const rules = join(folder, 'trust.mts');
   writeFileSync(rules, "export default { reads: () => 'trust' };");
   const { text } = await printed('--replay', 'test/lab/sim/search/paused-leader.json', '--rules', rules);
   t.regex(text, /n\d got a read at [\d.]+ ms, when entry \d+ was committed, .*\n✘ consensus: n\d may answer a read/);
 });
 
-test.serial('Ctrl-C prints the totals so far', async (t) => {
+test.serial('Ctrl-C during sim --search prints the totals so far and exits with 130', async (t) => {
   const listeners = process.listenerCount('SIGINT');
   const searching = printed('--search', '--world', 'replicas', '--seconds', '5');
   const isOver = searching.then(() => true);
@@ -105,7 +108,7 @@ test.serial('Ctrl-C prints the totals so far', async (t) => {
   t.regex(text, /^replicas: [\d,]+ states in [^]*^interrupted; no guarantee was broken so far$/m);
 });
 
-test('a module that does not return ends the process with its name', (t) => {
+test('the watchdog exits the process and names the module when a call into it never returns', (t) => {
   const script = `import { watched } from '${import.meta.resolve('#src/cli/sim/watchdog.ts')}'; await watched(['mine.ts'], () => { for (;;); }, 0.2);`;
   const path = join(folder, 'hangs.mts');
   writeFileSync(path, script);

@@ -1,4 +1,6 @@
-/** The engine of the search, on a world that is a combination lock: only one long row of digits opens it. */
+/**
+ * Tests of the search engine on a world that models a combination lock, which only one long sequence of digits opens.
+ */
 import test from 'ava';
 import { Coverage } from '#src/lab/sim/search/coverage.ts';
 import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
@@ -38,7 +40,7 @@ function lock({ showsProgress }: { showsProgress: boolean }): World<null, number
 
 const once = { seed: 1, seconds: Infinity, usedSeconds: (): number => 0, setups: 1 };
 
-test('guidance finds what chance does not; the finding is shrunk and told', async (t) => {
+test('the guided search finds a state that unguided search misses, and the finding is shrunk and printed step by step', async (t) => {
   t.is((await search([lock({ showsProgress: false })], once)).finding, undefined);
   const world = lock({ showsProgress: true });
   const { finding, searched } = await search([world], once);
@@ -57,7 +59,7 @@ test('the search ends when its processor time is used up', async (t) => {
   t.is(searched[0]?.coverage.setups, 1);
 });
 
-test('the exhaustive search visits each state once, and says when it has not seen all', (t) => {
+test('the exhaustive search visits each state once, and reports when it has not visited all states', (t) => {
   const state = (right: number, bound: number): Branching<number> => ({
     broken: right === CODE.length ? OPENED : undefined,
     key: `${right}`,

@@ -1,4 +1,7 @@
-/** The search over the federation and the volume protocol: it finds nothing in this release, and it finds what is planted. */
+/**
+ * Tests that the search finds no violation in the current federation and volume protocols, and finds their planted
+ * bugs.
+ */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedSeconds } from '#src/cli/sim/search.ts';
@@ -10,7 +13,10 @@ import { search } from '#src/lab/sim/search/search.ts';
 import type { Case } from '#src/lab/sim/search/world.ts';
 
 const options = { seed: 1, seconds: Infinity, usedSeconds };
-/** By the mistake that each shows. The others are findings of the search in the real code. */
+/**
+ * Saved cases, keyed by the planted bug that each exposes. Cases under other names are bugs that the search found in
+ * the real code.
+ */
 const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.meta.url), 'utf8')) as Record<
   string,
   Case
@@ -29,7 +35,7 @@ for (const [name, stepsPerSetup] of [
   });
 }
 
-test.serial('the search finds a planted mistake of the volume protocol, and its steps replay', async (t) => {
+test.serial('the search finds a planted bug in the volume protocol, and its steps replay', async (t) => {
   const world = await WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
   const { finding } = await search([world], { ...options, setups: 5 });
   t.is((await replay(world, finding!)).broken?.rule, finding!.broken.rule);
@@ -37,20 +43,20 @@ test.serial('the search finds a planted mistake of the volume protocol, and its 
 });
 
 for (const mutation of FEDERATION_MUTATIONS) {
-  test.serial(`a change is undone with the mistake ${mutation}`, async (t) => {
+  test.serial(`the saved federation case loses or reverts a change with the planted bug ${mutation}`, async (t) => {
     const { broken } = await replay(await WORLDS['federation']!.load({ mutation }), cases[mutation]!);
     t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);
   });
 }
 
 for (const [name, saved] of Object.entries(cases)) {
-  test.serial(`this release passes the case ${name}`, async (t) => {
+  test.serial(`the saved federation case ${name} passes without a planted bug`, async (t) => {
     const { broken, steps } = await replay(plain, saved);
     t.deepEqual([broken, steps.length], [undefined, saved.steps.length]);
   });
 }
 
-test('a write replaces only what its cluster has certainly shown', (t) => {
+test('in FieldHistory, a write supersedes only the values that its cluster has certainly seen', (t) => {
   const history = new FieldHistory('0');
   const winners = (): string[] => history.winners.map(({ value }) => value);
   history.written('a', '1');
@@ -59,13 +65,13 @@ test('a write replaces only what its cluster has certainly shown', (t) => {
   history.shown('b', '1');
   history.written('b', '0');
   t.deepEqual(winners(), ['0']);
-  // This may still be the first value.
+  // The '0' that `c` shows may still be the initial value.
   history.shown('c', '0');
   history.written('c', '3');
   t.deepEqual(winners(), ['0', '3']);
 });
 
-test('replicas may stop at a replaced number only on their way up to a larger one', (t) => {
+test('FieldHistory allows a superseded replica count only as an intermediate step towards a larger count', (t) => {
   const shows = (written: string[], shown: string[]): boolean => {
     const history = new FieldHistory('2', { isPlaced: true });
     for (const value of written) history.written('a', value);

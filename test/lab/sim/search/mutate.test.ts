@@ -1,4 +1,7 @@
-/** The script that judges the search (test/scripts/mutate.ts), and mistakes that the search once could not see. */
+/**
+ * Tests of the mutation script that evaluates the search (test/scripts/mutate.ts), and of bugs that the search once
+ * missed.
+ */
 import test from 'ava';
 import { judge, sourceOf } from '#test/scripts/mutate/judge.ts';
 import { edited, mistakesIn, shuffled, type Mistake } from '#test/scripts/mutate/mistakes.ts';
@@ -13,7 +16,7 @@ const SOURCE = `export function f(a: number, b: number): void {
 }
 `;
 
-test('a file gives dropped conditions, flipped comparisons and skipped calls, but none in assertions or log lines', (t) => {
+test('mistakesIn generates dropped conditions, flipped comparisons and skipped calls, but not in assertions or log lines', (t) => {
   const lines = mistakesIn('f.ts', SOURCE).map((one) => edited(SOURCE, one).split('\n')[one.line - 1]!.trim());
   t.deepEqual(lines.toSorted(), [
     ';',
@@ -23,14 +26,14 @@ test('a file gives dropped conditions, flipped comparisons and skipped calls, bu
   ]);
 });
 
-test('a sample follows from its seed, and stays the same when lines are added elsewhere', (t) => {
+test('a sample of mutations depends on its seed, and stays the same when unrelated lines are added', (t) => {
   const sample = (source: string, seed: number): string[] =>
     shuffled(mistakesIn('f.ts', source), seed).map(({ id }) => id);
   t.deepEqual(sample(`const added = 1;\n${SOURCE}`, 1), sample(SOURCE, 1));
   t.notDeepEqual(sample(SOURCE, 2), sample(SOURCE, 1));
 });
 
-test('every file that is listed as outside exists', (t) => {
+test('every file that the mutation script lists in OUTSIDE exists', (t) => {
   const files = filesIn(['src/consensus', 'src/volumes']);
   t.deepEqual(
     Object.keys(OUTSIDE).filter((file) => !files.includes(file)),
@@ -58,7 +61,7 @@ const UNSEEN = [
   { world: 'replicas', what: 'a write that is refused although its link was lost', mistake: lostLink, rule: 'answer' },
 ];
 for (const { world, what, mistake, rule } of isLong ? UNSEEN : UNSEEN.slice(0, 1))
-  test.serial(`the world ${world} finds ${what}`, (t) => {
+  test.serial(`a search of the world ${world} finds ${what}`, (t) => {
     const { outcome, how = '' } = judge(mistake(), [world], { seed: 1, seconds: 60 });
     t.deepEqual([outcome, how.split(':')[0]], ['found', rule]);
   });

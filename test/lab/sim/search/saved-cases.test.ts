@@ -1,4 +1,7 @@
-/** A saved case is checked before it is played: all that a world draws passes, and damage is named. */
+/**
+ * Tests that a saved case is validated before it runs: every case that a world generates is accepted, and an invalid
+ * field is named.
+ */
 import { readdirSync } from 'node:fs';
 import test from 'ava';
 import { savedCase } from '#src/cli/sim/saved-case.ts';
@@ -8,7 +11,7 @@ import { checkCase } from '#src/lab/sim/search/case-fields.ts';
 
 const asSaved = <T>(value: T): T => JSON.parse(JSON.stringify(value)) as T;
 
-/** Each copy has another value replaced. */
+/** Yields copies of a value, each with a different field replaced by an invalid value. */
 function* damaged(value: unknown, place: string): Generator<[place: string, copy: unknown]> {
   yield [place, null];
   if (typeof value !== 'object' || value === null) return;
@@ -18,30 +21,35 @@ function* damaged(value: unknown, place: string): Generator<[place: string, copy
 }
 
 for (const [name, known] of Object.entries(WORLDS))
-  test.serial(`the cases of the world ${name} pass, and a wrong value in any field is named`, async (t) => {
-    const check = (setup: unknown, steps: unknown): void => checkCase(known.cases, asSaved({ setup, steps }));
-    const world = await known.load({});
-    const prng = createPrng(1, name);
-    for (let i = 0; i < 200; i += 1) check(world.drawSetup(prng), []);
-    const setup = world.drawSetup(prng);
-    const run = await world.begin(setup, () => undefined);
-    const steps: unknown[] = [];
-    for (const step of run.walk(prng)) {
-      await run.take(step);
-      if (steps.push(step) === 20) break;
-    }
-    run.close?.();
-    check(setup, steps);
-    const names = (place: string) => ({ message: (text: string) => text.startsWith(`'${place}' is null; it must be`) });
-    for (const [place, copy] of damaged(asSaved(setup), 'setup')) t.throws(() => check(copy, steps), names(place));
-    for (const [place, copy] of damaged(asSaved(steps), 'steps')) t.throws(() => check(setup, copy), names(place));
-    t.throws(() => check(setup, [{ do: 'timeout' }]), {
-      message: /^'steps\[0\]\.do' is "timeout"; it must be one of /,
-    });
-    t.throws(() => check(setup, [{ do: 'heal', dwon: [] }]), { message: /^'steps\[0\]\.dwon' is not known/ });
-  });
+  test.serial(
+    `generated cases of the world ${name} pass validation, and a wrong value in any field is named`,
+    async (t) => {
+      const check = (setup: unknown, steps: unknown): void => checkCase(known.cases, asSaved({ setup, steps }));
+      const world = await known.load({});
+      const prng = createPrng(1, name);
+      for (let i = 0; i < 200; i += 1) check(world.drawSetup(prng), []);
+      const setup = world.drawSetup(prng);
+      const run = await world.begin(setup, () => undefined);
+      const steps: unknown[] = [];
+      for (const step of run.walk(prng)) {
+        await run.take(step);
+        if (steps.push(step) === 20) break;
+      }
+      run.close?.();
+      check(setup, steps);
+      const names = (place: string) => ({
+        message: (text: string) => text.startsWith(`'${place}' is null; it must be`),
+      });
+      for (const [place, copy] of damaged(asSaved(setup), 'setup')) t.throws(() => check(copy, steps), names(place));
+      for (const [place, copy] of damaged(asSaved(steps), 'steps')) t.throws(() => check(setup, copy), names(place));
+      t.throws(() => check(setup, [{ do: 'timeout' }]), {
+        message: /^'steps\[0\]\.do' is "timeout"; it must be one of /,
+      });
+      t.throws(() => check(setup, [{ do: 'heal', dwon: [] }]), { message: /^'steps\[0\]\.dwon' is not known/ });
+    },
+  );
 
-test('the cases that earlier searches have saved pass', async (t) => {
+test('the cases saved by earlier searches pass validation', async (t) => {
   for (const folder of ['cases', 'fixed'].map((name) => `${import.meta.dirname}/${name}`))
     for (const file of readdirSync(folder)) await t.notThrowsAsync(savedCase(`${folder}/${file}`), file);
 });

@@ -1,4 +1,6 @@
-/** The search over real volume processes: it finds nothing in this release, and its runs replay. */
+/**
+ * Tests that the search over real volume processes finds no violation in the current code, and that its runs replay.
+ */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -20,27 +22,30 @@ const SETUP: ProcessSetup = {
 };
 
 for (const story of STORIES)
-  test.serial(`the story ${story} of the volume processes breaks no guarantee`, async (t) => {
+  test.serial(`the volume process scenario ${story} breaks no guarantee`, async (t) => {
     const { broken } = await replay(processWorld(createSimHost), { setup: SETUP, steps: [{ do: 'story', story }] });
     t.is(broken, undefined);
   });
 
-test.serial('a walk with faults breaks no guarantee, and its steps replay to the same events', async (t) => {
-  const found: string[] = [];
-  const replayed: string[] = [];
-  const world = processWorld(createSimHost, (line) => found.push(line));
-  const prng = createPrng(3);
-  const setup = world.drawSetup(prng);
-  const run = await world.begin(setup, () => undefined);
-  const steps: ProcessStep[] = [];
-  for (const step of run.walk(prng)) if (await run.take(step)) steps.push(step);
-  run.close?.();
-  t.is(run.broken, undefined);
-  t.true(found.some((line) => line.includes('fault: ')));
-  await replay(
-    processWorld(createSimHost, (line) => replayed.push(line)),
-    { setup, steps },
-  );
-  const events = (lines: string[]): string[] => lines.filter((line) => !line.includes(' step: '));
-  t.deepEqual(events(replayed), events(found));
-});
+test.serial(
+  'a random walk of the volume processes with faults breaks no guarantee, and replays to the same events',
+  async (t) => {
+    const found: string[] = [];
+    const replayed: string[] = [];
+    const world = processWorld(createSimHost, (line) => found.push(line));
+    const prng = createPrng(3);
+    const setup = world.drawSetup(prng);
+    const run = await world.begin(setup, () => undefined);
+    const steps: ProcessStep[] = [];
+    for (const step of run.walk(prng)) if (await run.take(step)) steps.push(step);
+    run.close?.();
+    t.is(run.broken, undefined);
+    t.true(found.some((line) => line.includes('fault: ')));
+    await replay(
+      processWorld(createSimHost, (line) => replayed.push(line)),
+      { setup, steps },
+    );
+    const events = (lines: string[]): string[] => lines.filter((line) => !line.includes(' step: '));
+    t.deepEqual(events(replayed), events(found));
+  },
+);

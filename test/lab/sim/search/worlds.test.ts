@@ -1,4 +1,4 @@
-/** The search over the real consensus: it finds nothing in this release, and it finds what is planted. */
+/** Tests that the search finds no violation in the real consensus code, and finds its planted bugs. */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedSeconds } from '#src/cli/sim/search.ts';
@@ -42,19 +42,26 @@ for (const name of ['store', 'log', 'wire'])
     t.true(searched[0]!.coverage.states > 200, 'it gets somewhere');
   });
 
-test.serial('all states of a small group are sound, and one of them is not with a planted mistake', async (t) => {
-  const setup = coreWorld().small!.setups.find(({ features }) => features.includes('slow disks'))!;
-  const visit = (world: ReturnType<typeof coreWorld>): ReturnType<typeof visitAll<never>> =>
-    visitAll(
-      world.small!.begin(setup, () => undefined),
-      { coverage: new Coverage([]), isOver: () => false },
-    ) as never;
-  t.deepEqual(visit(coreWorld()), { isComplete: true });
-  const planted = coreWorld({ mutations: ['leader-counts-unsynced'] });
-  const { found } = visit(planted);
-  t.is(found?.broken.rule, 'Durability');
-  t.is((await replay(planted, { setup, steps: found!.steps })).broken?.rule, 'Durability', 'it replays on plain cores');
-});
+test.serial(
+  'an exhaustive search of a small Raft group finds no violation, and finds a Durability violation with a planted bug',
+  async (t) => {
+    const setup = coreWorld().small!.setups.find(({ features }) => features.includes('slow disks'))!;
+    const visit = (world: ReturnType<typeof coreWorld>): ReturnType<typeof visitAll<never>> =>
+      visitAll(
+        world.small!.begin(setup, () => undefined),
+        { coverage: new Coverage([]), isOver: () => false },
+      ) as never;
+    t.deepEqual(visit(coreWorld()), { isComplete: true });
+    const planted = coreWorld({ mutations: ['leader-counts-unsynced'] });
+    const { found } = visit(planted);
+    t.is(found?.broken.rule, 'Durability');
+    t.is(
+      (await replay(planted, { setup, steps: found!.steps })).broken?.rule,
+      'Durability',
+      'it replays on plain cores',
+    );
+  },
+);
 
 const STALE_READS: Record<string, RaftRules['reads']> = {
   'in later terms': ({ currentTerm }) => (currentTerm >= 3 ? 'trust' : 'confirm'),
@@ -62,25 +69,31 @@ const STALE_READS: Record<string, RaftRules['reads']> = {
   'after a wait': (_, { ticks }) => (ticks >= 2 ? 'trust' : 'wait'),
 };
 for (const [when, reads] of Object.entries(STALE_READS)) {
-  test.serial(`a leader that trusts itself ${when} is found, also in a setup without reads`, async (t) => {
-    const setup = { ...coreWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
-    const world = { ...coreWorld({ rules: { reads } }), drawSetup: () => setup };
-    const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 1 });
-    t.is(finding?.broken.rule, 'Linearizable reads');
-    t.regex((await storyOf(world, finding as never)).lines.join('\n'), /gets reads → answers a read at entry \d/);
-  });
+  test.serial(
+    `the search finds stale reads from a leader that trusts its leadership ${when}, even in a setup without reads`,
+    async (t) => {
+      const setup = { ...coreWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
+      const world = { ...coreWorld({ rules: { reads } }), drawSetup: () => setup };
+      const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 1 });
+      t.is(finding?.broken.rule, 'Linearizable reads');
+      t.regex((await storyOf(world, finding as never)).lines.join('\n'), /gets reads → answers a read at entry \d/);
+    },
+  );
 }
 
-test.serial('a learner that alone has the newest log is found among 3 voters and a learner', async (t) => {
-  const setup = { ...coreWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
-  setup.features = [...setup.features, 'changes'];
-  const world = { ...coreWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
-  const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 3 });
-  t.is(finding?.broken.rule, 'Liveness');
-  t.is((await replay(coreWorld(), finding as never)).broken, undefined);
-});
+test.serial(
+  'the search finds the liveness bug when only a learner has the newest log, with 3 voters and a learner',
+  async (t) => {
+    const setup = { ...coreWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
+    setup.features = [...setup.features, 'changes'];
+    const world = { ...coreWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
+    const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 3 });
+    t.is(finding?.broken.rule, 'Liveness');
+    t.is((await replay(coreWorld(), finding as never)).broken, undefined);
+  },
+);
 
-test('liveness is checked with the leader down, and with the leader up while a follower is down', async (t) => {
+test('the search checks liveness with the leader down, and with the leader up while a follower is down', async (t) => {
   const setup = coreWorld().small!.setups.at(-1)!;
   const prng = createPrng(1, 'walks');
   const seen = new Set<string>();
@@ -99,7 +112,7 @@ test('liveness is checked with the leader down, and with the leader up while a f
 const caseOf = (name: string): Finding<CoreSetup, CoreStep> =>
   JSON.parse(readFileSync(new URL(`cases/${name}.json`, import.meta.url), 'utf8')) as never;
 
-test('a member that the setup lacks cannot be added, and a story says who really stays down', async (t) => {
+test('a replay skips adding a member that the setup lacks, and its description lists only the members that really stay down', async (t) => {
   const { setup, steps } = caseOf('learner-ahead-of-voters');
   const at = steps.findIndex((step) => step.do === 'change');
   const adding = (id: string): CoreStep[] => [
@@ -115,7 +128,7 @@ test('a member that the setup lacks cannot be added, and a story says who really
   t.notRegex(await told(['n1', 'n2']), /down/, 'the others are no quorum');
 });
 
-test.serial('a leader that never repeats a lost message is found', async (t) => {
+test.serial('the search finds a leader that never resends a lost message', async (t) => {
   const setup = { ...coreWorld().small!.setups.at(-1)!, entriesMax: 4 };
   setup.features = [...setup.features, 'proposals'];
   const world = { ...coreWorld({ mutations: ['no-probe-after-loss'] }), drawSetup: () => setup };
@@ -127,7 +140,7 @@ test.serial('a leader that never repeats a lost message is found', async (t) => 
 // Each file was written by `kontiki sim --search --mutation NAME --json FILE`.
 const cases = new URL('cases/', import.meta.url);
 for (const file of readdirSync(cases)) {
-  test.serial(`the case ${file} fails with its mistake, and passes without`, async (t) => {
+  test.serial(`the saved case ${file} fails with its planted bug and passes without it`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as Finding & { code: Code };
     const play = async (code: Code): Promise<string | undefined> =>
       (await replay(await WORLDS[saved.world]!.load(code), saved)).broken?.rule;
@@ -136,10 +149,10 @@ for (const file of readdirSync(cases)) {
   });
 }
 
-// Findings of the search without a planted mistake, whose causes are fixed.
+// Cases in which the search found real bugs, which have since been fixed.
 const fixed = new URL('fixed/', import.meta.url);
 for (const file of readdirSync(fixed)) {
-  test.serial(`the case ${file} breaks no guarantee`, async (t) => {
+  test.serial(`the saved case ${file} of a fixed bug replays completely and breaks no guarantee`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as Finding;
     // A case whose steps are no longer possible would pass without showing anything.
     t.like(await replay(await WORLDS[saved.world]!.load({}), saved), { broken: undefined, skipped: 0 });
@@ -153,7 +166,7 @@ if (isLong) {
     ['--exhaustive', '--minutes', '10'],
     ['--mutants', '--seconds', '600'],
   ])
-    test.serial(`kontiki sim --search ${flags.join(' ')}`, async (t) =>
+    test.serial(`kontiki sim --search ${flags.join(' ')} exits with 0`, async (t) =>
       t.is(await simCommand(['--search', ...flags]), 0),
     );
 }
