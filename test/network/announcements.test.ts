@@ -1,4 +1,4 @@
-/** Addresses of load balancers: who gets which, and which machine answers for it. */
+/** Tests of LoadBalancer addresses: which Service gets which address, and which machine announces it. */
 import test from 'ava';
 import { planBalancers } from '#actors/service/load-balancers.ts';
 import { freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
@@ -13,11 +13,11 @@ const pool = [parseAddressRange('192.0.2.10-192.0.2.11')!];
 for (const [text, first, last] of [
   ['192.0.2.10', '192.0.2.10', '192.0.2.10'],
   ['192.0.2.10 - 192.0.2.12', '192.0.2.10', '192.0.2.12'],
-  // Of a subnet the first and the last address are nobody's.
+  // The first and last addresses of a subnet are never assigned.
   ['192.0.2.64/30', '192.0.2.65', '192.0.2.66'],
   ['192.0.2.64/32', '192.0.2.64', '192.0.2.64'],
 ] as const) {
-  test(`the range ${text} goes from ${first} to ${last}`, (t) => {
+  test(`the address range ${text} spans ${first} to ${last}`, (t) => {
     const range = parseAddressRange(text)!;
     t.is(freeAddress([range], new Set()), first);
     t.true(isInPool([range], last));
@@ -34,7 +34,7 @@ for (const text of [
   'fd00::1',
   '192.0.2.0/33',
 ])
-  test(`no range of addresses: '${text}'`, (t) => t.is(parseAddressRange(text), undefined));
+  test(`parseAddressRange rejects '${text}'`, (t) => t.is(parseAddressRange(text), undefined));
 
 let age = 0;
 function balanced(name: string, ip?: string, spec: ServiceSpec = {}): Service {
@@ -61,24 +61,24 @@ function given(...services: Service[]): Record<string, string | undefined> {
   ]) as Record<string, string | undefined>;
 }
 
-test('each gets an address of its own, and keeps it; who comes too late is told', (t) => {
+test('each LoadBalancer Service gets its own address and keeps it, and an exhausted pool is reported', (t) => {
   t.deepEqual(given(balanced('a'), balanced('b')), { a: '192.0.2.10', b: '192.0.2.11' });
   t.deepEqual(given(balanced('a', '192.0.2.11'), balanced('b')), { b: '192.0.2.10' });
   const full = given(balanced('a', '192.0.2.11'), balanced('b', '192.0.2.10'), balanced('c'));
   t.deepEqual(full, { c: 'all addresses of the pool are taken' });
 });
 
-test('of two with one address the older keeps it', (t) => {
+test('when two LoadBalancer Services have the same address, the older one keeps it', (t) => {
   t.deepEqual(given(balanced('a', '192.0.2.10'), balanced('b', '192.0.2.10')), { b: '192.0.2.11' });
 });
 
-test('an address may be asked for; those of other load balancers are left alone', (t) => {
+test('loadBalancerIP is honoured if it is in the pool, and Services of other load balancers are left alone', (t) => {
   t.deepEqual(given(balanced('a', undefined, { loadBalancerIP: '192.0.2.11' })), { a: '192.0.2.11' });
   t.regex(given(balanced('a', undefined, { loadBalancerIP: '192.0.2.99' }))['a'] ?? '', /not in the pool/);
   t.deepEqual(given(balanced('a', '203.0.113.1'), balanced('b', undefined, { loadBalancerClass: 'x.com/y' })), {});
 });
 
-test('a Service that is no load balancer any more gives its address back', (t) => {
+test('a Service that is no longer of type LoadBalancer releases its address', (t) => {
   const { writes } = planBalancers([balanced('a', '192.0.2.10', { type: 'ClusterIP' })], pool);
   t.deepEqual(
     writes.map(({ status }) => status),
@@ -91,7 +91,7 @@ const node = (name: string, address: string, ready: string): Node => ({
   status: { addresses: [{ type: 'InternalIP', address }], conditions: [{ type: 'Ready', status: ready }] },
 });
 
-test('exactly one healthy machine answers for an address; when it fails another does, and the rest stays', (t) => {
+test('exactly one healthy machine announces each address, and when a machine fails only its addresses move', (t) => {
   const ips = Array.from({ length: 40 }, (_, i) => `192.0.2.${i}`);
   const machines = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
   const before = ips.map((ip) => chosen(ip, machines));
@@ -105,7 +105,7 @@ test('exactly one healthy machine answers for an address; when it fails another 
   t.deepEqual(announcedBy('10.0.0.2', facts), []);
 });
 
-test('an address is answered for by a machine that is in its subnet, or by any where it is routed', (t) => {
+test('an address is announced by a machine in its subnet, or by any machine if the address is routed', (t) => {
   const at = (name: string, address: string, subnets: string): Node => {
     const made = node(name, address, 'True');
     return { ...made, metadata: { name, annotations: { 'kontiki/subnets': subnets } } };
@@ -137,7 +137,7 @@ const slice: EndpointSlice = {
   ],
 };
 
-test('with the policy Local only machines with endpoints answer, and their health checks say so', (t) => {
+test('with externalTrafficPolicy Local, only machines with endpoints announce the address and pass the health check', (t) => {
   const spec = { externalTrafficPolicy: 'Local', healthCheckNodePort: 31_000 };
   const services = [balanced('a', '192.0.2.10', spec)];
   const nodes = [node('a', '10.0.0.1', 'True'), node('b', '10.0.0.2', 'True')];
@@ -152,7 +152,7 @@ test('with the policy Local only machines with endpoints answer, and their healt
   t.deepEqual(announcedBy('10.0.0.2', { ...facts, slicesOf: () => [last] }), ['192.0.2.10'], 'the last one ends');
 });
 
-test('gratuitous ARP asks everybody for the address, in its own name', (t) => {
+test('gratuitousArp builds a broadcast ARP request with the address as both sender and target', (t) => {
   const frame = gratuitousArp('192.0.2.10', '0a:00:00:00:00:01').toString('hex');
   t.is(frame, `${'f'.repeat(12)}0a0000000001080600010800060400010a0000000001c000020a000000000000c000020a`);
 });

@@ -1,4 +1,4 @@
-/** When one part of the data plane is applied. */
+/** Tests of when the applier applies one part of the data plane. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { pause } from '#src/base/loop.ts';
@@ -9,7 +9,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor } from '#test/support/virtual.ts';
 
-test('what fails is tried again less and less often, and at once after a change', async (t) => {
+test('the applier retries a failed apply with back-off, and at once after a change', async (t) => {
   const { clock, move } = byHand();
   let attempts = 0;
   const apply = (): Promise<void> => {
@@ -37,7 +37,7 @@ test('what fails is tried again less and less often, and at once after a change'
   applier.stop();
 });
 
-test('constant changes are applied less often while the thread is busy, and a change after a rest at once', async (t) => {
+test('the applier throttles constant changes while the event loop is busy, and applies a change after an idle period at once', async (t) => {
   const world = createWorld();
   const { clock, setBusy } = busyClock(world.clock());
   let applied = 0;

@@ -1,4 +1,4 @@
-/** What is said to decide about a flow. */
+/** Tests of `net why`, which explains what allows or blocks a network flow. */
 import test from 'ava';
 import type { NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -63,7 +63,7 @@ const ask = (from: FlowFacts, to = 'sql', port?: string): Verdict =>
   explainFlow(from, { from: { namespace: 'default', name: 'web' }, to: { namespace: 'default', name: to }, port });
 const db = { podSelector: { matchLabels: { app: 'db' } } };
 
-/** `web` is in the network of its node. */
+/** Returns the same inputs with `web` running in its node's host network. */
 const onHost = (from: FlowFacts, node = 'a'): FlowFacts => ({
   ...from,
   pods: from.pods.map((one) =>
@@ -116,7 +116,7 @@ for (const [title, verdict, passes, why] of cases) {
   });
 }
 
-test('net why: names are answered by the node itself', (t) => {
+test('net why: the kube-dns Service is served by the node itself', (t) => {
   const flow = { from: { namespace: 'default', name: 'web' }, to: { namespace: 'kube-system', name: 'kube-dns' } };
   const verdict = explainFlow({ ...facts(), services: [names] }, flow);
   t.deepEqual(verdict, {
@@ -126,7 +126,7 @@ test('net why: names are answered by the node itself', (t) => {
   });
 });
 
-test('net why: a Pod with two addresses is one endpoint', (t) => {
+test('net why: a dual-stack Pod counts as one endpoint', (t) => {
   const policy = { ...db, ingress: [{ from: [{ podSelector: {} }] }] };
   const both = {
     ...facts({ policy }),

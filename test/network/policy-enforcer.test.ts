@@ -1,4 +1,6 @@
-/** A Pod is connected after its policies are in force, with its new address in them. */
+/**
+ * Tests that a Pod is connected to the network only after its NetworkPolicies, including its new address, are applied.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
@@ -12,7 +14,7 @@ const PODS = { group: '', version: 'v1', resource: 'pods' };
 const POLICIES = { group: 'networking.k8s.io', version: 'v1', resource: 'networkpolicies' };
 const place = { namespace: 'default' };
 
-test('rules come before packets, and know a Pod that the API has no address of', async (t) => {
+test("NetworkPolicy rules are applied before a Pod is connected, even before the API has the Pod's address", async (t) => {
   const f = objectsFixture();
   const seen: string[] = [];
   const dataplane: Dataplane = {
@@ -49,7 +51,7 @@ test('rules come before packets, and know a Pod that the API has no address of',
   seen.length = 0;
   await attach('closed', '10.1.0.3');
   t.deepEqual(seen.slice(-2), ['rules for 10.1.0.2,10.1.0.3', 'connected 10.1.0.3']);
-  // A static Pod, which the API knows by its mirror.
+  // Attach a static Pod, which the API has only as a mirror Pod.
   await attach('static', '10.1.0.4', '01234567-89ab-cdef-0123-456789abcdef');
   t.deepEqual(seen.slice(-2), ['rules for 10.1.0.2,10.1.0.3,10.1.0.4', 'connected 10.1.0.4']);
   network.stop();

@@ -1,4 +1,4 @@
-/** What NetworkPolicies let through, as values; test/base/ports/dataplane.test.ts has them in the kernel. */
+/** Tests of the rules computed from NetworkPolicies. test/base/ports/dataplane.test.ts tests them in the kernel. */
 import test from 'ava';
 import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -26,7 +26,7 @@ function policy(spec: NetworkPolicySpec, name = 'p'): NetworkPolicy {
   return { metadata: { name, namespace: 'default' }, spec };
 }
 
-/** Of the Pod `web` in the namespace default. */
+/** Returns the computed policy of the Pod `web` in the namespace default. */
 function ofWeb(...specs: NetworkPolicySpec[]): PodPolicy | undefined {
   const facts: PolicyFacts = {
     policies: specs.map((spec, i) => policy(spec, `p${i}`)),
@@ -38,13 +38,13 @@ function ofWeb(...specs: NetworkPolicySpec[]): PodPolicy | undefined {
 
 const web = { matchLabels: { app: 'web' } };
 
-test('a Pod that no policy selects is open; one that an empty policy selects is closed for what comes in', (t) => {
+test('a Pod that no NetworkPolicy selects is unrestricted, and an empty policy denies all its ingress', (t) => {
   t.is(ofWeb({ podSelector: { matchLabels: { app: 'db' } } }), undefined);
   t.deepEqual(ofWeb({ podSelector: {} }), { ip: '10.1.0.2', ingress: [] });
   t.deepEqual(ofWeb({ podSelector: {}, policyTypes: ['Egress'] }), { ip: '10.1.0.2', egress: [] });
 });
 
-test('selectors of Pods mean the own namespace, with one of namespaces those', (t) => {
+test("a NetworkPolicy podSelector applies to the policy's namespace, or with a namespaceSelector to the selected namespaces", (t) => {
   const from = (peer: object): readonly string[] | undefined =>
     ofWeb({ podSelector: web, ingress: [{ from: [peer] }] })?.ingress?.[0]?.peers?.ips;
   t.deepEqual(from({ podSelector: {} }), ['10.1.0.2', '10.1.0.3']);
@@ -53,20 +53,20 @@ test('selectors of Pods mean the own namespace, with one of namespaces those', (
   t.deepEqual(from({ podSelector: { matchLabels: { app: 'nobody' } } }), []);
 });
 
-test('no peers are all peers, no ports all ports', (t) => {
+test('a NetworkPolicy rule without peers allows all peers, and one without ports allows all ports', (t) => {
   t.deepEqual(ofWeb({ podSelector: web, ingress: [{}] })?.ingress, [{ policy: 'default/p0' }]);
   t.deepEqual(ofWeb({ podSelector: web, ingress: [{ from: [], ports: [{ protocol: 'UDP' }] }] })?.ingress, [
     { policy: 'default/p0', ports: [{ protocol: 'UDP' }] },
   ]);
 });
 
-test('ranges of addresses have exceptions; those outside of them or of IPv6 say nothing', (t) => {
+test('an ipBlock keeps its exceptions, and ignores redundant or out-of-range exceptions and IPv6 blocks', (t) => {
   const ipBlock = { cidr: '10.0.0.0/8', except: ['10.1.0.0/16', '10.1.2.0/24', '192.168.0.0/16'] };
   const rules = ofWeb({ podSelector: web, egress: [{ to: [{ ipBlock }, { ipBlock: { cidr: 'fd00::/8' } }] }] });
   t.deepEqual(rules?.egress?.[0]?.peers, { ips: [], blocks: [{ cidr: '10.0.0.0/8', except: ['10.1.0.0/16'] }] });
 });
 
-test('a named port is that of the receiving Pod; a range goes to its end', (t) => {
+test('a named NetworkPolicy port is resolved on the receiving Pod, and endPort gives a port range', (t) => {
   const ports = [{ port: 'http' }, { port: 8000, endPort: 8100, protocol: 'UDP' }];
   t.deepEqual(ofWeb({ podSelector: web, ingress: [{ ports }] })?.ingress?.[0]?.ports, [
     { protocol: 'TCP', from: 8080, to: 8080 },
@@ -83,11 +83,11 @@ test('a named port is that of the receiving Pod; a range goes to its end', (t) =
   );
 });
 
-test('a name that no port has lets nothing through, and does not open the rule', (t) => {
+test('a NetworkPolicy rule with an unknown port name allows nothing, instead of all ports', (t) => {
   t.deepEqual(ofWeb({ podSelector: web, ingress: [{ ports: [{ port: 'other' }] }] })?.ingress, []);
 });
 
-test('policies add up', (t) => {
+test('the rules of several NetworkPolicies that select a Pod are combined', (t) => {
   const found = ofWeb(
     { podSelector: web },
     { podSelector: web, ingress: [{ ports: [{ port: 80 }] }] },
@@ -99,7 +99,7 @@ test('policies add up', (t) => {
   );
 });
 
-test('an address belongs to the Pod that its node gave it to last', (t) => {
+test('connectedPods assigns a reused address to the Pod that the node gave it to last', (t) => {
   const all = connectedPods([pod('old', '10.1.0.9'), pod('new', '')], new Map([['new', '10.1.0.9']]));
   t.deepEqual(
     all.map(({ ip, pod: { metadata } }) => [ip, metadata.name]),
@@ -107,7 +107,7 @@ test('an address belongs to the Pod that its node gave it to last', (t) => {
   );
 });
 
-test('Pods with the same rules share a chain, rules with the same Pods a set; no policy leaves no table', (t) => {
+test('in nftables, Pods with the same rules share a chain, rules with the same Pods share a set, and no policies means no table', (t) => {
   const network = {
     clusterId: 'abcdef01-2345',
     podCidr: '10.1.0.0/24',

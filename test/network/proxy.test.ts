@@ -1,4 +1,4 @@
-/** When the rules of a host's data plane are made and applied. */
+/** Tests of when the Service rules of a host's data plane are built and applied. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES } from '#src/api/resources.ts';
@@ -20,7 +20,7 @@ const NETWORK = {
   serviceCidr: '10.96.0.0/16',
 };
 
-test('while the rules of many Services are made the event loop is left to others now and then', async (t) => {
+test('building the rules for many Services yields to the event loop periodically', async (t) => {
   const { admin, clock, log, run, world } = await apiFixture();
   const random = createSimRandom(createPrng(3));
   const count = 1200;
@@ -53,7 +53,7 @@ test('while the rules of many Services are made the event loop is left to others
   await proxy.stop();
 });
 
-test('all nodes are read a few times, however many there are, and not for a heartbeat', async (t) => {
+test('the Service proxy lists Nodes only a few times however many are added, and not for a heartbeat', async (t) => {
   const { admin, clock, log, run, world } = await apiFixture();
   const random = createSimRandom(createPrng(3));
   const create = (name: string): Write => {

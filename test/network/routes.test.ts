@@ -1,4 +1,4 @@
-/** Which way packets for the Pods of other machines take. */
+/** Tests of the routes to the Pods of other machines. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ const node = (name: string, address: string | undefined, podCIDR: string): Node 
   status: address === undefined ? {} : { addresses: [{ type: 'InternalIP', address }] },
 });
 
-test('one route to each node of another machine, none to those of the same one or without an address', (t) => {
+test('podRoutes has one route per node on another machine, and none for nodes on the same machine or without an address', (t) => {
   const nodes = [
     node('a', '192.0.2.1', '10.1.0.0/24'),
     node('b', '192.0.2.1', '10.1.1.0/24'),
@@ -35,7 +35,7 @@ test('one route to each node of another machine, none to those of the same one o
   t.deepEqual(podRoutes(nodes, 'unknown'), []);
 });
 
-test('what is no key is told to nobody', (t) => {
+test('podRoutes ignores an invalid WireGuard public key or port annotation', (t) => {
   const keyed = (key: string): Node => {
     const made = node('c', '192.0.2.2', '10.1.2.0/24');
     return { ...made, metadata: { name: 'c', annotations: { 'kontiki/wireguard-public-key': key } } };
@@ -74,7 +74,7 @@ const paths = new Map([
   ['198.51.100.3', { device: 'eth0', isDirect: false, mtu: 1450 }],
 ]);
 
-test('a machine of the subnet is a gateway, another is reached by a tunnel, and one without a way has no route', (t) => {
+test('routePlan routes directly to a machine in the subnet, tunnels to other machines, and skips unreachable ones', (t) => {
   const plan = routePlan(network, routes, paths);
   t.deepEqual(
     [...plan.routes],
@@ -87,13 +87,13 @@ test('a machine of the subnet is a gateway, another is reached by a tunnel, and 
   t.is(plan.tunnelMtu, 1400);
 });
 
-test('with the setting `always` the tunnel is also for machines of the subnet', (t) => {
+test('with the tunnel setting `always`, machines in the same subnet are also reached through the tunnel', (t) => {
   const plan = routePlan({ ...network, tunnel: 'always' }, routes.slice(0, 1), paths);
   t.is(plan.routes.get('10.1.2.0/24'), `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`);
   t.is(plan.tunnelMtu, 8950);
 });
 
-test('a trial of the other way moves only the address of the self-test', (t) => {
+test('when the self-test tries the alternative route (direct or tunnel), only its own address is rerouted', (t) => {
   const direct = 'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000';
   const tunnelled = `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`;
   const routesOf = (way: Partial<PodRoute>, settings: Partial<NodeNetwork> = {}): object =>
@@ -106,7 +106,7 @@ test('a trial of the other way moves only the address of the self-test', (t) => 
   t.deepEqual(routesOf({ triesOtherWay: true }, { tunnel: 'always' }), { '10.1.2.0/24': tunnelled });
 });
 
-test('packets of IPv6 take the tunnel to every machine, at an end that no other route leads to', (t) => {
+test('IPv6 Pod traffic uses the tunnel to every machine, through a link-local next hop', (t) => {
   const ipv6 = { podCidr: 'fd00::/120', nodeIp: 'fd00::1', clusterPodCidr: 'fd00::/112', serviceCidr: 'fd01::/112' };
   const both = [...routes.slice(0, 1), { podCidr: 'fd00::200/120', via: '192.0.2.2' }];
   const plan = routePlan({ ...network, ipv6 }, both, paths);
@@ -115,11 +115,11 @@ test('packets of IPv6 take the tunnel to every machine, at an end that no other 
   t.deepEqual(plan.neighbours, [`fe80::c000:202 lladdr ${tunnelMac('192.0.2.2')} dev ${tunnel} nud permanent`]);
   const table = `fd000000000000000000000000000200 78 ${'0'.repeat(32)} 00 fe8000000000000000000000c0000202 00000400 1 0 3 ${tunnel}\n`;
   t.true(plan.routes.get('fd00::200/120')?.startsWith(routedIpv6Ranges(table).get('fd00::200/120') ?? 'none'));
-  // As a setting may have it.
+  // A range in the settings may be written in non-canonical form.
   t.true(routedIpv6Ranges(table).has(asRouted('FD00:0::2ff/120')));
 });
 
-test('a machine of the subnet has its route also where the tunnel for others cannot be made', async (t) => {
+test('a machine in the subnet gets its route even when the tunnel for other machines cannot be created', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'routes-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const ip = join(directory, 'ip');
@@ -133,7 +133,7 @@ test('a machine of the subnet has its route also where the tunnel for others can
   t.true(readFileSync(`${ip}.said`, 'utf8').includes('route replace 10.1.2.0/24 via 192.0.2.2 dev eth0'));
 });
 
-test('where WireGuard is missing nothing goes on in the clear by the routes of before', async (t) => {
+test('when WireGuard is missing, the earlier unencrypted routes are removed so that no traffic is sent in the clear', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'routes-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const ip = join(directory, 'ip');
@@ -156,7 +156,7 @@ test('where WireGuard is missing nothing goes on in the clear by the routes of b
   t.regex(second ?? '', /^route replace 10\.1\.2\.0\/24 dev kw/);
 });
 
-test('what the kernel routes is read from its table', (t) => {
+test("the kernel's routes are parsed from its routing table", (t) => {
   const table = [
     'Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT',
     'v0\t00000000\tFE00090A\t0003\t0\t0\t0\t00000000\t0\t0\t0',
@@ -178,10 +178,10 @@ for (const [told, carried, want] of [
   [1500, 1500, 1500],
   [9000, 1450, 1450],
   [1500, 1281, 1281],
-  // Pings are not answered at all.
+  // In this case no ping gets a reply at all.
   [9000, 0, 9000],
 ] as const) {
-  test(`a path that is said to carry ${told} and carries ${carried} has an MTU of ${want}`, async (t) => {
+  test(`MTU probing of a path that claims ${told} bytes and carries ${carried} gives ${want}`, async (t) => {
     t.is(await largest(told, (size) => Promise.resolve(size <= carried)), want);
   });
 }

@@ -1,4 +1,4 @@
-/** Which endpoints the clients of a Service get, by its fields and those of its slices. */
+/** Tests of which endpoints a Service's clients get, depending on the fields of the Service and its EndpointSlices. */
 import test from 'ava';
 import type { Endpoint, EndpointSlice, Service, ServiceSpec, ServiceStatus } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
@@ -16,7 +16,7 @@ const ready = { ready: true, serving: true, terminating: false };
 const ending = { ready: false, serving: true, terminating: true };
 const gone = { ready: false, serving: false, terminating: true };
 
-/** Endpoint i has the address 10.1.0.i. */
+/** Builds the rules of one Service. Endpoint i has the address 10.1.0.i. */
 function rules(
   spec: ServiceSpec,
   endpoints: Omit<Endpoint, 'addresses'>[],
@@ -39,7 +39,7 @@ function rules(
 
 const ips = (endpoints: { ip: string }[] | undefined): string[] | undefined => endpoints?.map(({ ip }) => ip);
 
-test('ending Pods that serve get traffic while no other is ready', (t) => {
+test('terminating endpoints that are still serving get traffic only while no endpoint is ready', (t) => {
   t.deepEqual(ips(rules({}, [{ conditions: ending }, { conditions: gone }])?.endpoints), ['10.1.0.0']);
   t.deepEqual(ips(rules({}, [{ conditions: ending }, { conditions: ready }])?.endpoints), ['10.1.0.1']);
   t.deepEqual(ips(rules({}, [{ conditions: gone }])?.endpoints), []);
@@ -47,7 +47,7 @@ test('ending Pods that serve get traffic while no other is ready', (t) => {
   t.deepEqual(ips(rules({}, [{ conditions: unsaid }])?.endpoints), ['10.1.0.0'], 'who does not say otherwise serves');
 });
 
-test('who talks to an ending Pod by UDP stays there until it serves no more, as by TCP', (t) => {
+test('existing UDP flows stay on a terminating endpoint until it stops serving, as TCP connections do', (t) => {
   const kept = (protocol: string, ...endpoints: Omit<Endpoint, 'addresses'>[]): string[] | undefined =>
     ips(rules({ ports: [{ port: 80, protocol }] }, endpoints, {}, protocol)?.kept);
   t.deepEqual(kept('UDP', { conditions: ending }, { conditions: ready }, { conditions: gone }), ['10.1.0.0']);
@@ -56,7 +56,7 @@ test('who talks to an ending Pod by UDP stays there until it serves no more, as 
   t.is(kept('UDP', { conditions: ending }), undefined, 'it gets new ones, too');
 });
 
-test('hints keep traffic near while every endpoint has one and one is near', (t) => {
+test('topology hints restrict traffic to nearby endpoints only if every endpoint has a hint and one is nearby', (t) => {
   const near = (...endpoints: Omit<Endpoint, 'addresses'>[]): string[] | undefined =>
     ips(rules({}, endpoints)?.endpoints);
   const zone = (name: string): Omit<Endpoint, 'addresses'> => ({ hints: { forZones: [{ name }] } });
@@ -70,7 +70,7 @@ test('hints keep traffic near while every endpoint has one and one is near', (t)
   t.deepEqual(near(node('n8'), node('n9')), ['10.1.0.0', '10.1.0.1']);
 });
 
-test('an endpoint that is in two slices, as while it moves, is led to once, and is ready if one says so', (t) => {
+test('an endpoint that appears in two EndpointSlices is used once, and is ready if either slice says so', (t) => {
   const service: Service = {
     metadata: { namespace: 'default', name: 'web' },
     spec: { clusterIP: '10.2.0.9', ports: [{ port: 80 }] },
@@ -92,7 +92,7 @@ test('an endpoint without conditions is ready', (t) => {
   t.deepEqual(ips(rules({}, [{}])?.endpoints), ['10.1.0.0']);
 });
 
-test('internalTrafficPolicy Local: for the Pods of each node its own endpoints, ending ones too', (t) => {
+test("internalTrafficPolicy Local routes each node's Pods to that node's endpoints, including terminating ones", (t) => {
   const spec = { internalTrafficPolicy: 'Local' };
   const found = rules(spec, [
     { conditions: ready, nodeName: 'n1' },
@@ -111,7 +111,7 @@ test('internalTrafficPolicy Local: for the Pods of each node its own endpoints, 
   t.is(found?.outside, undefined);
 });
 
-test('externalTrafficPolicy Local: for clients outside the endpoints of this host', (t) => {
+test('externalTrafficPolicy Local routes external clients only to the endpoints on this host', (t) => {
   const spec = { type: 'NodePort', externalTrafficPolicy: 'Local' };
   const found = rules(spec, [
     { conditions: ready, nodeName: 'n2' },
@@ -121,7 +121,7 @@ test('externalTrafficPolicy Local: for clients outside the endpoints of this hos
   t.is(found?.internal, undefined);
 });
 
-test('external addresses: those of the user and of a balancer that keeps them', (t) => {
+test("a Service's external addresses are its externalIPs and its load balancer IPs with ipMode VIP", (t) => {
   const spec = {
     externalIPs: ['192.0.2.1', '2001:db8::1', '127.0.0.1'],
     loadBalancerSourceRanges: ['10.0.0.0/8', '10.3.0.0/16'],
@@ -129,13 +129,13 @@ test('external addresses: those of the user and of a balancer that keeps them', 
   const ingress = [{ ip: '192.0.2.2', ipMode: 'VIP' }, { ip: '192.0.2.3', ipMode: 'Proxy' }, { hostname: 'lb' }];
   const found = rules(spec, [], { loadBalancer: { ingress } });
   t.deepEqual(found?.externalIps, ['192.0.2.1', '192.0.2.2']);
-  // Of ranges inside of each other the kernel takes one.
+  // Nested source ranges are merged, because the kernel accepts only one of them.
   t.deepEqual(found?.restricted, { ips: ['192.0.2.2'], ranges: ['10.0.0.0/8'] });
   const ofIpv6 = { loadBalancerSourceRanges: ['2001:db8::/32'] };
   t.is(rules(ofIpv6, [], { loadBalancer: { ingress } })?.restricted, undefined, 'it says nothing of IPv4');
 });
 
-test('rules that follow changes are those that are made at once, and what has not changed is the same object', (t) => {
+test('incrementally updated Service rules equal rules built from scratch, and unchanged rules keep their identity', (t) => {
   const random = createPrng(5);
   const follow = createRules();
   const services = new Map<string, Service>();
@@ -159,7 +159,7 @@ test('rules that follow changes are those that are made at once, and what has no
         endpoints: [{ addresses: [`10.1.0.${random.below(250)}`], nodeName: random.chance(0.5) ? 'n1' : 'n9' }],
       });
     const all = [[...services.values()], [...slices.values()], random.chance(0.05) ? HOST.slice(1) : HOST] as const;
-    // Whoever is interrupted begins anew.
+    // Sometimes abandon an update midway; the next update must start over.
     if (random.chance(0.1)) follow.steps(...all).next();
     const now = follow(...all);
     t.deepEqual(now, createRules()(...all), `step ${step}`);
@@ -171,7 +171,7 @@ test('rules that follow changes are those that are made at once, and what has no
   }
 });
 
-test('ports of Pods on other machines follow changes, and what has not changed is not looked into again', (t) => {
+test('podPorts follows changes to the Pods of other machines, and reuses the entries of unchanged slices', (t) => {
   const slice = (name: string, ...pods: string[]): EndpointSlice => ({
     metadata: { namespace: 'd', name },
     addressType: 'IPv4',
@@ -198,7 +198,7 @@ test('ports of Pods on other machines follow changes, and what has not changed i
   t.deepEqual(at([first, next], [{ name: 'n9', podCidr: '10.1.9.0/24', zone: 'z' }]), [], 'they are of this host');
 });
 
-test('a slice that goes while another one comes takes no endpoints of a third with it', (t) => {
+test('deleting one EndpointSlice while another is added keeps the endpoints of a third', (t) => {
   const service: Service = {
     metadata: { namespace: 'd', name: 's' },
     spec: { clusterIP: '10.2.0.1', ports: [{ port: 80 }] },
@@ -217,7 +217,7 @@ test('a slice that goes while another one comes takes no endpoints of a third wi
   t.deepEqual(ips(follow([service], [second, third])[0]?.endpoints), ['10.1.0.2', '10.1.0.3']);
 });
 
-test('a Service that names another proxy is left to that one', (t) => {
+test('a Service with the service-proxy-name label gets no rules', (t) => {
   const service = (labels: Record<string, string>): Service => ({
     metadata: { namespace: 'd', name: 's', labels },
     spec: { clusterIP: '10.2.0.1', ports: [{ port: 80 }] },
@@ -228,7 +228,7 @@ test('a Service that names another proxy is left to that one', (t) => {
   t.is(follow([service({})], []).length, 1);
 });
 
-test('what is no address or port is passed over: the kernel takes the rules of all Services or of none', (t) => {
+test('invalid addresses and ports are skipped, because the kernel would reject the rules of all Services', (t) => {
   const service: Service = {
     metadata: { namespace: 'd', name: 's' },
     spec: { clusterIP: '10.2.0.1', ports: [{ port: 80 }], externalIPs: ['nonsense'] },
@@ -245,7 +245,7 @@ test('what is no address or port is passed over: the kernel takes the rules of a
   t.deepEqual(rule?.externalIps, ['192.0.2.1']);
 });
 
-test('an address of IPv6 has one spelling, or two Services with it would be two entries for one key', (t) => {
+test('IPv6 Service addresses are canonicalized, so that two spellings cannot create duplicate entries', (t) => {
   const spec = {
     clusterIPs: ['10.2.0.1', 'FD00::0:A'],
     ports: [{ port: 80 }],
@@ -257,7 +257,7 @@ test('an address of IPv6 has one spelling, or two Services with it would be two 
   t.deepEqual([found?.clusterIps, found?.externalIps], [['fd00::a'], ['2001:db8::1']]);
 });
 
-test('affinity has the time that the Service gives', (t) => {
+test("ClientIP session affinity uses the Service's timeoutSeconds", (t) => {
   const sessionAffinityConfig = { clientIP: { timeoutSeconds: 60 } };
   t.is(rules({ sessionAffinity: 'ClientIP', sessionAffinityConfig }, [])?.affinitySeconds, 60);
   t.is(rules({ sessionAffinity: 'None' }, [])?.affinitySeconds, undefined);

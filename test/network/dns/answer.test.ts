@@ -1,4 +1,4 @@
-/** Kubernetes' DNS specification 1.1.0, sentence by sentence: questions and the records that answer them. */
+/** Tests of Kubernetes' DNS specification 1.1.0, sentence by sentence: queries and the records that answer them. */
 import type { Answer, RecordType } from 'dns-packet';
 import test from 'ava';
 
@@ -7,7 +7,7 @@ import { answer } from '#src/network/dns/answer.ts';
 import type { Endpoint, EndpointSlice } from '#src/api/objects/service.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';
 
-/** Endpoints that a cluster has of the headless Service `ring`, which several export. */
+/** Builds one cluster's EndpointSlice for the headless Service `ring`, which several clusters export. */
 const ofCluster = (cluster: string, endpoints: Endpoint[]): EndpointSlice => {
   const made = slice('ring-clusterset', endpoints);
   return { ...made, metadata: { ...made.metadata, labels: { ...made.metadata.labels, [SOURCE_LABEL]: cluster } } };
@@ -142,11 +142,11 @@ for (const [what, name, type, want] of rows)
     t.is(asked(name, type), want);
   });
 
-test('names that name each other end', (t) => {
+test('a DNS answer for names that refer to each other in a cycle is finite', (t) => {
   t.true(asked(`circle.${END}`, 'A').split(' | ').length < 12);
 });
 
-test('what SRV records name comes with them', (t) => {
+test('an SRV answer includes the addresses of its targets as additional records', (t) => {
   const reply = answer({ name: `_db._tcp.db.${END}`, type: 'SRV' }, view);
   t.deepEqual(reply?.additionals.map(told), ['10.64.0.2', 'fd00:1::2', '10.64.0.3', '10.64.0.4']);
 });

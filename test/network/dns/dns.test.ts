@@ -1,4 +1,7 @@
-/** The server as a part of a node: what the API has is answered at the address of kube-dns, unless somebody else does it. */
+/**
+ * Tests of the DNS server inside a node: it serves the API's objects at the address of kube-dns, unless another DNS
+ * server provides that Service.
+ */
 import { decode, encode, type RecordType } from 'dns-packet';
 import test from 'ava';
 
@@ -20,7 +23,7 @@ const NODE = '10.244.0.1';
 interface Stage {
   plane: ControlPlane;
   dns: Dns;
-  /** Where the first Pod was told to ask. */
+  /** The DNS server address that the first Pod was given. */
   toldFirst: Promise<string | undefined>;
   ask: (name: string, options?: { type?: RecordType; port?: number; host?: string }) => Promise<string>;
 }
@@ -76,7 +79,7 @@ async function stage(
   };
 }
 
-test('Services, their Pods and changes of both', async (t) => {
+test("the node's DNS server resolves Services and their Pods, and follows changes to both", async (t) => {
   const { plane, dns, ask } = await stage();
   const { admin, pass } = plane;
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), SERVER);
@@ -106,7 +109,7 @@ test('Services, their Pods and changes of both', async (t) => {
   t.is(await ask('db.default.svc.cluster.local'), 'DATAGRAM_UNREACHABLE');
 });
 
-test('a kube-dns with a selector is somebody else: this server rests until it is gone', async (t) => {
+test("the node's DNS server stands down while the kube-dns Service has a selector, and resumes when it is removed", async (t) => {
   const { plane, ask } = await stage();
   const { admin, pass } = plane;
   const select = (selector: object | null): Promise<unknown> =>
@@ -114,7 +117,7 @@ test('a kube-dns with a selector is somebody else: this server rests until it is
   const servers = () => ask('ns.dns.cluster.local', { host: NODE });
   await select({ 'k8s-app': 'kube-dns' });
   t.is(await servers(), SERVER);
-  // Asked all the while, also between the news and what follows from it.
+  // Keep querying throughout, including between the change and the server's reaction to it.
   for (let ms = 0; ms < 500; ms += 5) {
     await pass(5);
     await servers();
@@ -126,7 +129,7 @@ test('a kube-dns with a selector is somebody else: this server rests until it is
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), SERVER);
 });
 
-test('without the right to port 53 another one is announced, and Pods are not sent there', async (t) => {
+test('without permission for port 53, the DNS server reports a fallback port and Pods are not configured to use it', async (t) => {
   const { dns, ask } = await stage((datagrams) => ({
     ...datagrams,
     serve: async (options) => {
@@ -139,7 +142,7 @@ test('without the right to port 53 another one is announced, and Pods are not se
   t.regex(dns.limits().join(), /answered at 10\.96\.0\.10:10053, since port 53 needs privileges/);
 });
 
-test('while the address cannot be had Pods are sent there all the same, since they keep it for life', async (t) => {
+test('while port 53 is in use, Pods still get the cluster DNS address, since their DNS configuration cannot change later', async (t) => {
   let isTaken = true;
   const { plane, dns, ask } = await stage((datagrams) => ({
     ...datagrams,
@@ -156,7 +159,7 @@ test('while the address cannot be had Pods are sent there all the same, since th
   t.deepEqual(dns.limits(), []);
 });
 
-test('who was sent to the address of the node is answered there as soon as it can be had', async (t) => {
+test("the DNS server starts answering at the node's address as soon as it can bind to that address", async (t) => {
   let isTaken = true;
   const { plane, ask } = await stage((datagrams) => ({
     ...datagrams,
@@ -173,7 +176,7 @@ test('who was sent to the address of the node is answered there as soon as it ca
   t.is(await ask('kube-dns.kube-system.svc.cluster.local', { host: NODE }), SERVER);
 });
 
-test('who has an address that this host has not is a stranger, and not asked for a cluster', async (t) => {
+test('the DNS server does not probe for another cluster at an address that this host does not have', async (t) => {
   let asked = 0;
   const { dns } = await stage((datagrams) => ({
     ask(options) {
@@ -186,7 +189,7 @@ test('who has an address that this host has not is a stranger, and not asked for
   t.is(asked, 0);
 });
 
-test('where another cluster of the host answers, Pods ask at the address of their node', async (t) => {
+test("when another cluster on the host serves the DNS address, Pods use their node's address instead", async (t) => {
   const net = createSimDatagramNet();
   const other = createSimDatagrams(net, { clock: (await controlPlane()).clock, address: SERVER });
   let id = 'theirs';
@@ -207,13 +210,13 @@ test('where another cluster of the host answers, Pods ask at the address of thei
   t.true(dns.isReachable());
   t.is(dns.ownAddress(), NODE);
   t.is(await ask('kube-dns.kube-system.svc.cluster.local', { host: NODE }), SERVER);
-  // Its node restarts, and its Pods go on asking there.
+  // The other cluster's node restarts, and its Pods keep using that address.
   await server.close();
   await plane.pass(60_000);
   t.is(dns.ownAddress(), NODE);
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), 'DATAGRAM_UNREACHABLE');
   server = await other.serve(theirs);
-  // As of another node of the same cluster: they share the port.
+  // Now respond as another node of the same cluster would. Nodes of one cluster share the port.
   id = 'ours';
   await plane.pass(6000);
   t.deepEqual(dns.limits(), []);
@@ -223,7 +226,7 @@ test('where another cluster of the host answers, Pods ask at the address of thei
   t.is(await ask('kube-dns.kube-system.svc.cluster.local'), SERVER);
 });
 
-test('a cluster that gave the tenth address to another Service has its DNS at a free one', async (t) => {
+test('kube-dns gets a free ClusterIP when another Service already has the tenth address', async (t) => {
   const { admin } = await controlPlane();
   const other = {
     apiVersion: 'v1',

@@ -1,4 +1,4 @@
-/** A view of a few objects, found by the same indices as in a node's cache. */
+/** Builds a DNS view of a few objects, with the same indices as a node's cache. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';

@@ -1,4 +1,4 @@
-/** What is remembered of answers: how much memory it takes, and whose turn is next. */
+/** Tests of the DNS reply cache: its memory use, and the rotation of replies. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
@@ -7,10 +7,10 @@ import { createReplies, nextReply } from '#src/network/dns/replies.ts';
 
 const question = (i: number): Uint8Array => Buffer.from(`id${'x'.repeat(40)}${i}`);
 
-test('short answers take no more memory than they may', (t) => {
+test('the DNS reply cache stays within its memory limit when filled with short replies', (t) => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
-  /** Some of what earlier tests have left goes only after several looks. */
+  /** Some garbage from earlier tests is freed only after several collections. */
   const used = (looks: number): number => {
     for (let i = 0; i < looks; i += 1) collect();
     const { heapUsed, external } = process.memoryUsage();
@@ -29,7 +29,7 @@ test('short answers take no more memory than they may', (t) => {
   t.true(most < bytesMax, `${most} bytes`);
 });
 
-test('each reply has its turn, with the id of the question, and none changes what was given to keep', (t) => {
+test("cached DNS replies are returned in rotation with the query's id, and the stored buffers are not modified", (t) => {
   const replies = createReplies();
   const given = [Uint8Array.of(0, 0, 1), Uint8Array.of(0, 0, 2)];
   replies.keep('udp', { question: question(1), replies: given, turn: 1, searchedBy: undefined });

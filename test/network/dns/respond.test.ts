@@ -1,4 +1,7 @@
-/** Packets in and packets out, in virtual time: caches, search lists, resolvers that are slow, wrong, silent or ask us back. */
+/**
+ * Packet-level tests of the DNS responder in virtual time: caching, search lists, and upstream resolvers that are slow,
+ * wrong or unresponsive, or that forward back to us.
+ */
 import { decode, encode, type Answer, type DecodedPacket, type RecordType } from 'dns-packet';
 import test from 'ava';
 
@@ -21,14 +24,14 @@ type Resolver = (
   message: Uint8Array,
 ) => (Partial<DecodedPacket> & { code?: number }) | 'silence';
 
-/** As resolvers end their answers that know it. */
+/** The OPT record that resolvers with EDNS support append to their answers. */
 const EDNS = { type: 'OPT', name: '.', udpPayloadSize: 1232, flags: 0, options: [] } as unknown as Answer;
 const hasEdns = (message: Uint8Array): boolean => (decode(Buffer.from(message)).additionals ?? []).length > 0;
 
 interface Stage {
   responder: Responder;
   trouble: () => string | undefined;
-  /** What the resolver was asked for, in small letters. */
+  /** The names that the upstream resolver was queried for, in lower case. */
   asked: string[];
   ask: (
     name: string,
@@ -115,7 +118,7 @@ const dataOf = (reply: DecodedPacket | undefined): unknown[] =>
   (reply?.answers ?? []).map((one) => ('data' in one ? one.data : one.type));
 const codeOf = (reply: DecodedPacket | undefined): number => (reply?.flags ?? 0) & 15;
 
-test('a Service is answered with authority; the letters of the question come back', async (t) => {
+test('a Service name gets an authoritative DNS answer that preserves the case of the query', async (t) => {
   const { ask, asked } = await stage(onlyExample);
   for (const name of ['web.shop.svc.cluster.local', 'Web.shop.svc.Cluster.local', 'web.shop.svc.cluster.local']) {
     const reply = await ask(name);
@@ -126,7 +129,7 @@ test('a Service is answered with authority; the letters of the question come bac
   t.deepEqual(asked, []);
 });
 
-test('many endpoints: what fits, a sign that there is more, and each its turn at being first', async (t) => {
+test('a DNS answer with too many endpoints is truncated with the TC flag, and its records rotate between queries', async (t) => {
   const { ask } = await stage(onlyExample);
   const name = 'db.shop.svc.cluster.local';
   const cut = await ask(name);
@@ -139,7 +142,7 @@ test('many endpoints: what fits, a sign that there is more, and each its turn at
   t.notDeepEqual(dataOf(first)[0], dataOf(second)[0]);
 });
 
-test('other names are asked for once while they hold, and their time runs down', async (t) => {
+test('an external name is cached for its TTL, which counts down in later answers', async (t) => {
   const { ask, asked, run } = await stage(onlyExample);
   t.deepEqual(dataOf(await ask('example.com')), ['192.0.2.80']);
   await run(10_000);
@@ -151,7 +154,7 @@ test('other names are asked for once while they hold, and their time runs down',
   t.is(asked.length, 2);
 });
 
-test('what is not there is remembered as long as its zone says', async (t) => {
+test('an NXDOMAIN answer is cached for the negative TTL of its zone', async (t) => {
   const { ask, asked, run } = await stage(onlyExample);
   t.is(codeOf(await ask('none.example.com')), 3);
   t.is(codeOf(await ask('none.example.com')), 3);
@@ -161,7 +164,7 @@ test('what is not there is remembered as long as its zone says', async (t) => {
   t.is(asked.length, 2);
 });
 
-test('an alias to a name without an address yet is not remembered as long as the alias itself', async (t) => {
+test("a CNAME whose target has no address yet is cached for the negative TTL, not for the CNAME's TTL", async (t) => {
   const alias: Answer = { type: 'CNAME', name: 'new.example.com', data: 'example.com', ttl: 3600 };
   let answers: Answer[] = [alias];
   const { ask, run } = await stage(() => ({ answers, authorities: answers.length > 1 ? [] : [start] }));
@@ -171,14 +174,14 @@ test('an alias to a name without an address yet is not remembered as long as the
   t.deepEqual(dataOf(await ask('new.example.com')), ['example.com', '192.0.2.80']);
 });
 
-test('a Pod that goes through its search list has the answer the first time', async (t) => {
+test("a Pod's first search-list query for an external name already returns the final answer", async (t) => {
   const { ask, asked } = await stage(onlyExample);
   const reply = await ask('example.com.shop.svc.cluster.local', { from: POD });
   t.deepEqual(dataOf(reply), ['example.com', '192.0.2.80']);
   t.deepEqual(asked, ['example.com.corp.example', 'example.com']);
-  // Who is no Pod of that namespace asked for exactly this name.
+  // A client that is not a Pod of that namespace means exactly this name.
   t.is(codeOf(await ask('example.com.shop.svc.cluster.local')), 3);
-  // So did one whose name is nowhere: it goes on by itself.
+  // A name that exists nowhere also gets NXDOMAIN, and the Pod continues through its search list by itself.
   t.is(codeOf(await ask('nowhere.shop.svc.cluster.local', { from: POD })), 3);
   t.deepEqual(dataOf(await ask('web.shop.shop.svc.cluster.local', { from: POD })), [
     'web.shop.svc.cluster.local',
@@ -186,7 +189,7 @@ test('a Pod that goes through its search list has the answer the first time', as
   ]);
 });
 
-test('the domain of systemd, which is a dot, is no reason to ask in vain', async (t) => {
+test("systemd's search domain '.' causes no extra upstream query", async (t) => {
   const { ask, asked } = await stage(onlyExample, { searches: ['.'] });
   const reply = await ask('example.com.shop.svc.cluster.local', { from: POD });
   t.deepEqual(dataOf(reply), ['example.com', '192.0.2.80']);
@@ -194,31 +197,31 @@ test('the domain of systemd, which is a dot, is no reason to ask in vain', async
   t.deepEqual(asked, ['example.com']);
 });
 
-test('an endpoint that is not ready is looked for nowhere else', async (t) => {
+test('the name of an endpoint that is not ready gets NXDOMAIN without an upstream query', async (t) => {
   const { ask, asked } = await stage((name) => ({ answers: [address(name)] }));
   t.is(codeOf(await ask('db-9.db.shop.svc.cluster.local', { from: POD })), 3);
   t.deepEqual(asked, []);
 });
 
-test('a type that no library knows is passed on as it is', async (t) => {
+test('a DNS record of an unknown type is forwarded unchanged', async (t) => {
   const data = Buffer.from('\0\x01\0');
   const type = 'UNKNOWN_65' as RecordType;
   const { ask } = await stage((name) => ({ answers: [{ name, type, data, ttl: 60 } as Answer] }));
   t.deepEqual(dataOf(await ask('example.com', { type })), [data]);
 });
 
-test('an ExternalName comes with the address behind it', async (t) => {
+test('the answer for an ExternalName Service includes the address of its target', async (t) => {
   const { ask } = await stage(onlyExample);
   t.deepEqual(dataOf(await ask('old.shop.svc.cluster.local')), ['example.com', '192.0.2.80']);
 });
 
-test('an answer that was cut is asked for again over TCP', async (t) => {
+test('a truncated upstream answer is retried over TCP', async (t) => {
   const { ask, asked } = await stage((name, way) => (way === 'udp' ? { flags: 0x0200 } : { answers: [address(name)] }));
   t.deepEqual(dataOf(await ask('long.example.com')), ['192.0.2.80']);
   t.deepEqual(asked, ['long.example.com', 'long.example.com by TCP']);
 });
 
-test('a resolver that cuts its answers and has no TCP gives what it has told', async (t) => {
+test('a truncated upstream answer is used as it is when the resolver does not respond over TCP', async (t) => {
   const { ask } = await stage((name, way) =>
     way === 'tcp' ? 'silence' : { flags: 0x0200, answers: name === 'empty.example.com' ? [] : [address(name)] },
   );
@@ -232,7 +235,7 @@ for (const [said, told] of [
   ['NOTIMP', { code: 4 }],
   ['SERVFAIL', { code: 2 }],
 ] as const)
-  test(`a resolver that knows no EDNS and says ${said} is asked without, from then on at once`, async (t) => {
+  test(`a resolver that responds to EDNS with ${said} is queried again without EDNS, and later queries skip EDNS`, async (t) => {
     const { ask, asked } = await stage((name, _way, message) =>
       hasEdns(message) ? { ...told, additionals: [] } : { answers: [address(name)] },
     );
@@ -241,7 +244,7 @@ for (const [said, told] of [
     t.deepEqual(asked, ['a.example.com', 'a.example.com', 'b.example.com']);
   });
 
-test('a resolver that drops questions with EDNS is found out; one lost packet proves nothing', async (t) => {
+test('EDNS is turned off for a resolver that drops EDNS queries, but not after a single lost packet', async (t) => {
   const { ask, asked } = await stage((name, _way, message) =>
     hasEdns(message) ? 'silence' : { answers: [address(name)] },
   );
@@ -259,7 +262,7 @@ test('a resolver that drops questions with EDNS is found out; one lost packet pr
   t.deepEqual(dataOf(await lossy.ask('b.example.com')), ['192.0.2.1'], 'with EDNS again');
 });
 
-test('a resolver that fails: the next one is asked, and then first', async (t) => {
+test('when an upstream resolver fails, the next one is queried and becomes the preferred one', async (t) => {
   const { ask, asked } = await stage(onlyExample, { servers: [OTHER, RESOLVER] });
   t.deepEqual(dataOf(await ask('example.com')), ['192.0.2.80']);
   t.is(asked.length, 1);
@@ -270,7 +273,7 @@ test('a resolver that fails: the next one is asked, and then first', async (t) =
   t.is(codeOf(await nobody.ask('example.com')), 5);
 });
 
-test('stub domains have servers of their own, the closest domain first', async (t) => {
+test('stub domains are forwarded to their own servers, and the most specific domain wins', async (t) => {
   const { ask, asked } = await stage(onlyExample, {
     servers: [],
     stubDomains: { com: [OTHER], 'example.com': [RESOLVER] },
@@ -280,7 +283,7 @@ test('stub domains have servers of their own, the closest domain first', async (
   t.deepEqual(asked, ['example.com']);
 });
 
-test('a resolver that asks us what we asked it is found out at once', async (t) => {
+test('a forwarding loop through an upstream resolver is detected at once and reported', async (t) => {
   let back: Responder | undefined;
   const { ask, responder, trouble, asked } = await stage((_, __, message) => {
     let code = 0;
@@ -294,7 +297,7 @@ test('a resolver that asks us what we asked it is found out at once', async (t) 
   t.regex(trouble() ?? '', /in a circle.*192\.0\.2\.53.*dns\.upstream/);
 });
 
-test('a name that is by chance asked for in small letters is no echo when the next program asks', async (t) => {
+test('a forwarded name whose randomized case happens to be all lower case is not mistaken for a loop when another client queries it', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const forwarder = createForwarder({
@@ -309,7 +312,7 @@ test('a name that is by chance asked for in small letters is no echo when the ne
   await settle(world, asked);
 });
 
-test('nobody sees the letters in which a name was asked for elsewhere', async (t) => {
+test('the randomized case of an upstream query does not appear in the answer to the client', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const net = createSimDatagramNet();
@@ -319,7 +322,7 @@ test('nobody sees the letters in which a name was asked for elsewhere', async (t
       const { id, questions = [] } = decode(Buffer.from(message));
       const reply = encode({ type: 'response', id, questions });
       reply.writeUInt16BE(1, 6);
-      // The name asked for is an alias of `www` below it; both are named by the place of the question.
+      // The queried name is a CNAME for `www` below it. Both names are compression pointers to the question section.
       answer(Buffer.concat([reply, Buffer.from('c00c000500010000003c000603777777c00c', 'hex')]));
     },
   });
@@ -334,7 +337,7 @@ test('nobody sees the letters in which a name was asked for elsewhere', async (t
   t.like(told.answers[0], { name: 'api.example.com', data: 'www.api.example.com' });
 });
 
-test('a resolver that cannot find one name is the first to be asked for the next', async (t) => {
+test('an upstream resolver that fails for one name is still queried first for the next name', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const net = createSimDatagramNet();
@@ -362,7 +365,7 @@ test('a resolver that cannot find one name is the first to be asked for the next
   t.deepEqual(asked, [RESOLVER.host, OTHER.host, RESOLVER.host]);
 });
 
-test('junk gets a refusal or nothing, and the next question its answer', async (t) => {
+test('a malformed DNS packet gets an error or no reply, and the next query is still answered', async (t) => {
   const { ask, responder } = await stage(onlyExample);
   const prng = createPrng(11);
   const good = encode({ id: 1, flags: 0x0100, questions: [{ name: 'web.shop.svc.cluster.local', type: 'A' }] });
@@ -380,10 +383,10 @@ test('junk gets a refusal or nothing, and the next question its answer', async (
   t.deepEqual(dataOf(await ask('web.shop.svc.cluster.local')), ['10.65.0.7']);
 });
 
-test('an answer that comes as a question is dropped, or two servers would talk for ever', async (t) => {
+test('a DNS response received as a query is dropped, so that two servers cannot loop', async (t) => {
   const { responder, ask } = await stage(onlyExample);
   const reply = encode({ type: 'response', id: 1, questions: [{ name: 'example.com', type: 'A' }] });
   responder.handle(reply, { address: POD, way: 'udp' }, () => t.fail());
-  // A forwarded question takes as long as an answer to the reply would.
+  // Wait for a forwarded query, which takes as long as a reply to the response would have taken.
   t.not(dataOf(await ask('example.com')).length, 0);
 });

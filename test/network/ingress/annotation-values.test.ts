@@ -1,9 +1,9 @@
-/** What single values of annotations may be. */
+/** Tests of parsing individual values of Ingress annotations. */
 import test from 'ava';
 import { usersOf } from '#src/network/ingress/annotation-values.ts';
 import { isPassword } from '#src/network/ingress/process/passwords.ts';
 
-test('logins: hashes of known forms, and none whose check would hold up all others', (t) => {
+test('usersOf accepts known password hash formats, and rejects plain text and bcrypt costs that would stall other logins', (t) => {
   const fileOf = (...lines: string[]) => ({
     metadata: { name: 'logins' },
     data: { auth: Buffer.from(lines.join('\n')).toString('base64') },
@@ -16,7 +16,7 @@ test('logins: hashes of known forms, and none whose check would hold up all othe
   t.is(usersOf(fileOf('# nobody'), false), undefined);
 });
 
-// Made by `openssl passwd` and `htpasswd`, or as RFC 2307 says.
+// Hashes made with `openssl passwd` and `htpasswd`, or as RFC 2307 specifies.
 const HASHES = [
   '$1$abcdefgh$G//4keteveJp0qb8z2DxG/',
   '$apr1$abcdefgh$FBwExRW4dCc8aL.OvjpIE1',
@@ -31,7 +31,7 @@ test('bcrypt checks that run at the same time each get their own result', async 
 });
 
 for (const hash of HASHES)
-  test(`the password of ${hash}`, async (t) => {
+  test(`isPassword accepts only the right password for the hash ${hash}`, async (t) => {
     t.true(await isPassword('password', hash));
     t.false(await isPassword('Password', hash));
   });

@@ -1,6 +1,7 @@
 /**
- * cert-manager's way to prove a name: an Ingress, a Service and a Pod of its own for each challenge, in the form in which it makes them
- * (pkg/issuer/acme/http/ingress.go and service.go). They have to win over the shop whose certificate they are for.
+ * Tests of cert-manager's HTTP-01 challenges. For each challenge it creates an Ingress, a Service and a Pod, in the
+ * form used here (pkg/issuer/acme/http/ingress.go and service.go). That Ingress must take precedence over the
+ * application's Ingress that the certificate is for.
  */
 import { once } from 'node:events';
 import { createServer, request, type IncomingMessage } from 'node:http';
@@ -62,7 +63,10 @@ const solver = (pathType: string, more: { class?: string; ingressClassName?: str
   },
 });
 
-/** All that could keep an authority out: only TLS, a login, a pattern longer than the path of the challenge. */
+/**
+ * An Ingress with everything that could block a certificate authority: TLS only, a login, and a pattern longer than the
+ * challenge's path.
+ */
 const shop: Ingress = {
   metadata: {
     name: 'shop',
@@ -99,7 +103,7 @@ const CASES: [title: string, solver: Ingress][] = [
 ];
 
 for (const [title, ingress] of CASES)
-  test(`a challenge is answered without TLS: ${title}`, async (t) => {
+  test(`a cert-manager challenge is served without TLS: ${title}`, async (t) => {
     const pod = createServer(({ url }, response) => response.end(`${url} is proved`)).listen(0, HOST);
     await once(pod, 'listening');
     t.teardown(() => void pod.close());
@@ -143,7 +147,7 @@ for (const [title, ingress] of CASES)
     t.not((await ask('/'))[0], 200);
   });
 
-test('its Ingress is told where it is served, for the self-check of cert-manager', async (t) => {
+test("cert-manager's solver Ingress gets the proxy's address in its status, which cert-manager's self-check needs", async (t) => {
   const c = await ingressLab();
   const node = await c.addNode('n1', '192.0.2.1');
   node.lead(1);

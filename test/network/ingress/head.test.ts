@@ -1,4 +1,7 @@
-/** Heads that two programs may read differently are refused; all others come through with what they say. */
+/**
+ * Tests of HTTP head parsing: a head that two programs could interpret differently is rejected, and all others are
+ * parsed faithfully.
+ */
 import test from 'ava';
 import { isRefusal, parseRequest, parseResponse, RequestReader } from '#src/network/ingress/head.ts';
 
@@ -37,7 +40,7 @@ for (const [title, lines, status = 400] of REFUSED)
     if (isRefusal(head)) t.is(head.status, status);
   });
 
-test('a request comes through without what is about the connection', (t) => {
+test('parseRequest removes hop-by-hop headers from a request', (t) => {
   const head = parseRequest(
     [
       'POST http://X.example:8080/a?b HTTP/1.1',
@@ -68,12 +71,12 @@ test('a request comes through without what is about the connection', (t) => {
 const UPGRADES: [lines: string[], want: string | undefined][] = [
   [['GET / HTTP/1.1', HOST, 'Connection: keep-alive, Upgrade', 'Upgrade: websocket'], 'websocket'],
   [['GET / HTTP/1.1', HOST, 'Upgrade: websocket'], undefined],
-  // Behind it nobody would compare requests with the rules.
+  // An h2c upgrade is ignored, because later requests on the tunnel would bypass the routing rules.
   [['GET / HTTP/1.1', HOST, 'Connection: Upgrade', 'Upgrade: h2c'], undefined],
   [['POST / HTTP/1.1', HOST, 'Connection: Upgrade', 'Upgrade: websocket', 'Content-Length: 4'], undefined],
 ];
 for (const [lines, want] of UPGRADES)
-  test(`${lines.slice(2).join(', ')}: upgrade to ${want}`, (t) => {
+  test(`parseRequest of a head with ${lines.slice(2).join(', ')} gives the upgrade protocol ${want}`, (t) => {
     t.is((parseRequest(lines.join('\r\n')) as { upgrade?: string }).upgrade, want);
   });
 
@@ -88,11 +91,11 @@ const ANSWERS: [method: string, lines: string[], want: object][] = [
   ['GET', ['nonsense'], { status: 502 }],
 ];
 for (const [method, lines, want] of ANSWERS)
-  test(`the answer to ${method}: ${lines.join(', ')}`, (t) => {
+  test(`parseResponse finds the body framing of the response to ${method}: ${lines.join(', ')}`, (t) => {
     t.like(parseResponse(lines.join('\r\n'), method), want);
   });
 
-test('a reader of several heads gives what each says, also where only one line differs', (t) => {
+test('RequestReader parses consecutive heads correctly, even when they differ in only one line', (t) => {
   const reader = new RequestReader();
   const texts = [
     ['GET /a HTTP/1.1', HOST, 'A: b'],

@@ -1,4 +1,7 @@
-/** The node's side: when a proxy runs, what it is told, and what Ingresses are told. The proxy is played, the API is not. */
+/**
+ * Tests of the node's Ingress controller: when a proxy runs, what is sent to it, and which statuses and Events
+ * Ingresses get. The proxy is a fake; the API is real.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -19,7 +22,7 @@ const EVENTS = { group: '', version: 'v1', resource: 'events' };
 const SECRETS = { group: '', version: 'v1', resource: 'secrets' };
 const INGRESSES = { group: 'networking.k8s.io', version: 'v1', resource: 'ingresses' };
 
-/** The newest process is the last. */
+/** A fake proxy process. In the list of started processes, the newest is last. */
 interface Played {
   endMsMax: number;
   told: ToProxy[];
@@ -118,7 +121,7 @@ const rules = (host: string): object => ({
   ],
 });
 
-test('no proxy runs until there is an Ingress for it, and none when the last one has gone', async (t) => {
+test('the proxy starts with the first Ingress of our class and stops when the last one is deleted', async (t) => {
   const c = await lab();
   t.is(c.played.length, 0);
   await c.create({ ingressClassName: 'nginx', ...rules('other.example') });
@@ -147,7 +150,7 @@ test('no proxy runs until there is an Ingress for it, and none when the last one
   t.is(c.played.length, 1);
 });
 
-test('a node that restarts leaves its proxy running and its ports announced; one that shuts down ends the proxy', async (t) => {
+test('a node restart leaves the proxy running and its ports announced, while a node shutdown stops the proxy', async (t) => {
   const c = await lab();
   await c.create(rules('web.example'));
   await c.pass(500);
@@ -164,7 +167,7 @@ test('a node that restarts leaves its proxy running and its ports announced; one
   t.is(c.played[1]?.told.at(-1)?.type, 'end');
 });
 
-test('a proxy that dies is started again with the newest table', async (t) => {
+test('a proxy that dies is restarted with the latest routing table', async (t) => {
   const c = await lab();
   await c.create(rules('web.example'));
   await c.pass(500);
@@ -178,7 +181,7 @@ test('a proxy that dies is started again with the newest table', async (t) => {
   );
 });
 
-test('a node whose proxy died takes back its ports when the last Ingress goes before the next start', async (t) => {
+test('a node withdraws its port annotation when its proxy has died and the last Ingress is deleted before the restart', async (t) => {
   const c = await lab();
   await c.create(rules('web.example'));
   await c.pass(500);
@@ -198,7 +201,7 @@ test('a node whose proxy died takes back its ports when the last Ingress goes be
   t.is(await told(), undefined);
 });
 
-test('the status says where the proxies listen, Events what is wrong, and a new Secret is read', async (t) => {
+test("an Ingress gets the proxies' addresses in its status and Events for its errors, and a new TLS Secret is picked up", async (t) => {
   const c = await lab();
   await c.create({ ...rules('web.example'), tls: [{ hosts: ['web.example'], secretName: 'tls' }] });
   await c.pass(500);
@@ -222,7 +225,7 @@ test('the status says where the proxies listen, Events what is wrong, and a new 
   );
 });
 
-test('a proxy is told what has changed; while it is busy, the changes become one, with the newest form of each part', async (t) => {
+test('the proxy receives only changes, and changes made while it is busy are merged into one update with the latest values', async (t) => {
   const c = await lab();
   await c.create(rules('web.example'));
   await c.pass(500);
@@ -257,7 +260,7 @@ test('a proxy is told what has changed; while it is busy, the changes become one
   );
 });
 
-test('a renewal that went wrong leaves the certificate before it, and an Event says so', async (t) => {
+test('when a TLS Secret is updated with an invalid certificate, the previous certificate stays in use and an Event reports it', async (t) => {
   const c = await lab();
   const authority = await c.crypto.createAuthority({ commonName: 'CA', validityDays: 1 });
   const { publicKeyPem, privateKeyPem } = await c.crypto.generateKeyPair();

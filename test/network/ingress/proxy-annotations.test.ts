@@ -1,4 +1,4 @@
-/** Annotations of Ingresses, from the object to what a client sees. */
+/** End-to-end tests of Ingress annotations, from the object to the response that a client gets. */
 import { once } from 'node:events';
 import { createServer as createSecureServer } from 'node:https';
 import type { ServerResponse } from 'node:http';
@@ -13,7 +13,7 @@ import { echo, get, HOST, pod, proxyLab, say, seen, signed } from '#test/support
 
 const NGINX = 'nginx.ingress.kubernetes.io/';
 
-/** An Ingress for all hosts and paths, and its Service with one Pod. */
+/** Builds the routing table for an Ingress that matches all hosts and paths, and for its Service with one Pod. */
 function tabled(port: number, annotations: Record<string, string>, secret?: Secret): Table {
   const backend = { service: { name: 'web', port: { number: 80 } } };
   const { table, reports } = tableOf({
@@ -38,7 +38,7 @@ function tabled(port: number, annotations: Record<string, string>, secret?: Secr
   return table;
 }
 
-test('limit-connections: one more request at once is refused, until one has ended', async (t) => {
+test('limit-connections rejects a request over the concurrency limit until another request has finished', async (t) => {
   const { http, use } = await proxyLab(t);
   const held: ServerResponse[] = [];
   let came = Promise.withResolvers<void>();
@@ -75,7 +75,7 @@ test('limit-connections: one more request at once is refused, until one has ende
   for (const answer of free) t.regex(await answer, /^HTTP\/1\.1 200 /);
 });
 
-test('auth-secret-type: auth-map has a user in each key of the Secret', async (t) => {
+test('auth-secret-type: auth-map reads one user from each key of the Secret', async (t) => {
   const { http, use } = await proxyLab(t);
   // The hash of `password`.
   const hash = Buffer.from('{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n').toString('base64');
@@ -90,7 +90,7 @@ test('auth-secret-type: auth-map has a user in each key of the Secret', async (t
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 401 [^]*WWW-Authenticate: Basic/);
 });
 
-test('many requests that bring the same login at once all pass', async (t) => {
+test('many concurrent requests with the same basic auth credentials all pass', async (t) => {
   // A test vector of crypt_blowfish: the hash of `U*U`.
   const users = { ann: '$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW' };
   const fields = [field('Authorization', `Basic ${Buffer.from('ann:U*U').toString('base64')}`)];
@@ -100,7 +100,7 @@ test('many requests that bring the same login at once all pass', async (t) => {
   t.deepEqual([...new Set(all)], [true]);
 });
 
-test('backend-protocol: HTTPS asks Pods by TLS, with the host as the server name', async (t) => {
+test('backend-protocol: HTTPS connects to Pods over TLS, with the host as the server name', async (t) => {
   const { http, use } = await proxyLab(t);
   const { certificatePem: cert, keyPem: key } = await signed('pod.example');
   const names: string[] = [];

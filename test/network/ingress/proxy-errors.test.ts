@@ -1,4 +1,7 @@
-/** What clients get when Pods answer with errors, or not at all: retries, pages of another Service, Services outside the cluster. */
+/**
+ * Tests of what clients get when Pods respond with errors or not at all: retries, error pages from another Service, and
+ * Services outside the cluster.
+ */
 import { nextUpstream } from '#src/network/ingress/annotations.ts';
 import test from 'ava';
 import { isLocalAddress } from '#src/drivers/trust.ts';
@@ -24,7 +27,7 @@ const RETRIES: [title: string, handling: Handling, want: string][] = [
   ["an HTTPRoute's retry", { retry: routeRetry({ codes: [503], attempts: 2 }, 5) }, '200 2'],
 ];
 for (const [title, handling, want] of RETRIES)
-  test(`${title}: ${want.replace(' ', ' after ')} tries`, async (t) => {
+  test(`when the first Pod responds with 503, ${title}: status ${want.replace(' ', ' after ')} tries`, async (t) => {
     const { http, use } = await proxyLab(t);
     let tries = 0;
     const ports = await Promise.all(
@@ -41,7 +44,7 @@ for (const [title, handling, want] of RETRIES)
     t.is(`${answer.slice('HTTP/1.1 '.length, 'HTTP/1.1 200'.length)} ${tries}`, want);
   });
 
-test('the last answer counts when there is no other Pod; POST is sent again only if that is asked for', async (t) => {
+test('the last error response is returned when no other Pod is left, and POST is retried only if configured', async (t) => {
   const { http, use } = await proxyLab(t);
   let tries = 0;
   const failing = (): Promise<number> =>
@@ -65,7 +68,7 @@ test('the last answer counts when there is no other Pod; POST is sent again only
   }
 });
 
-test('a Pod that is silent for too long is left for another one', async (t) => {
+test('a request is retried on another Pod when the first Pod exceeds the per-try timeout', async (t) => {
   const { http, use } = await proxyLab(t);
   const silent = await rawPod(t, () => undefined);
   const handling = { retry: routeRetry({ attempts: 3 }, 0), tryTimeoutMs: 1000 };
@@ -74,7 +77,7 @@ test('a Pod that is silent for too long is left for another one', async (t) => {
   for (let i = 0; i < 2; i += 1) t.regex(await say(http, get('/')), /^HTTP\/1\.1 200 /);
 });
 
-test('custom-http-errors: another Service answers, and is told what was asked', async (t) => {
+test('custom-http-errors serves the error page from another Service, which receives details of the original request', async (t) => {
   const { http, use } = await proxyLab(t);
   const failing = await pod(t, (request, response) =>
     response.writeHead(request.url === '/ok' ? 200 : 404, { 'x-from': 'pod' }).end('from the Pod'),
@@ -108,7 +111,7 @@ test('custom-http-errors: another Service answers, and is told what was asked', 
   t.is(seen(await say(http, get('/none'))).headers['x-code'], '503');
 });
 
-test('the name of a Service outside the cluster is looked up again and again, and leads to no program of this machine', async (t) => {
+test('an ExternalName host is resolved periodically, and addresses of the local machine are ignored', async (t) => {
   t.deepEqual(
     ['127.0.0.1', '169.254.169.254', '::1', '::ffff:127.0.0.1', '192.0.2.1', '2001:db8::1'].map(isLocalAddress),
     [true, true, true, true, false, false],

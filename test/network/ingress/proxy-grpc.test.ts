@@ -1,4 +1,4 @@
-/** gRPC's own client and server, with the proxy between them. */
+/** Tests of the proxy between the real gRPC client and server. */
 import { promisify } from 'node:util';
 import {
   Client,
@@ -73,7 +73,7 @@ const ask = (client: Client, path: string, request: Buffer, metadata = new Metad
     call.on('status', ({ metadata: trailers }) => setImmediate(() => resolve({ ...answer, trailers })));
   });
 
-test('a call, its metadata and its faults pass as they are', async (t) => {
+test('a unary gRPC call passes through the proxy with its metadata and errors unchanged', async (t) => {
   const client = await lab(t);
   const metadata = new Metadata();
   metadata.set('x-user-bin', Buffer.from('ann'));
@@ -85,7 +85,7 @@ test('a call, its metadata and its faults pass as they are', async (t) => {
   t.is((await ask(client, '/shop.Other/Get', Buffer.from('a'))).error?.code, status.UNIMPLEMENTED);
 });
 
-test('streams pass in one direction and in both', async (t) => {
+test('server-streaming and bidirectional gRPC calls pass through the proxy', async (t) => {
   const client = await lab(t);
   let bytes = 0;
   const listed = client.makeServerStreamRequest(CART.list.path, same, same, Buffer.from('a'));

@@ -1,4 +1,7 @@
-/** What a route of a Gateway asks for: changed heads and paths, redirects, copies, time limits, shares, and CORS. */
+/**
+ * Tests of Gateway route features in the proxy: header and path changes, redirects, mirrors, timeouts, weights and
+ * CORS.
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { Backend, Condition, Handling, Route } from '#src/network/ingress/route.ts';
 import {
@@ -17,7 +20,7 @@ import {
 const LISTENER = 'default/gateway/all';
 
 interface Lab extends ProxyLab {
-  /** One route to a Pod that shows what it got. */
+  /** Installs one route to a Pod that echoes the request. */
   serve: (route: Partial<Route>, path?: string) => Promise<void>;
 }
 
@@ -48,13 +51,13 @@ const CONDITIONS: [conditions: Condition[], path: string, want: string][] = [
   [[method('GET'), query('a', 'b')], '/?a=c', '404'],
 ];
 for (const [conditions, path, want] of CONDITIONS)
-  test(`${conditions.map(({ of, name, value }) => `${of} ${name}=${value}`).join(', ')}: ${path} gets ${want}`, async (t) => {
+  test(`with the route conditions ${conditions.map(({ of, name, value }) => `${of} ${name}=${value}`).join(', ')}, a request for ${path} gets status ${want}`, async (t) => {
     const { http, serve } = await lab(t);
     await serve({ conditions });
     t.is((await say(http, get(path))).slice(9, 12), want);
   });
 
-test('headers of a request are set, added and removed, by the route and then by the backend', async (t) => {
+test("request headers are set, added and removed by the route's filter and then by the backend's", async (t) => {
   const { http, serve } = await lab(t);
   const backends: Backend[] = [
     { pool: 'pods', weight: 1, requestHeaders: { set: [{ name: 'X-Set', value: 'backend' }], remove: ['x-late'] } },
@@ -79,7 +82,7 @@ test('headers of a request are set, added and removed, by the route and then by 
   for (const name of ['x-remove', 'x-late', 'x-smuggled', 'content-length']) t.is(headers[name], undefined, name);
 });
 
-test('headers of an answer are changed, too', async (t) => {
+test('response headers are changed by the filters of both the backend and the route', async (t) => {
   const { http, serve } = await lab(t);
   const backends: Backend[] = [{ pool: 'pods', weight: 1, responseHeaders: { add: [{ name: 'X-A', value: '1' }] } }];
   const responseHeaders = { add: [{ name: 'x-a', value: '2' }], remove: ['Content-Type'] };
@@ -89,7 +92,7 @@ test('headers of an answer are changed, too', async (t) => {
   t.notRegex(answer, /content-type/i);
 });
 
-/** The table of the API's documentation for ReplacePrefixMatch, and what else a path may hold. */
+/** The cases from the Gateway API documentation of ReplacePrefixMatch, plus other unusual paths. */
 const PATHS: [from: string, value: string, path: string, want: string][] = [
   ['/foo', '/xyz', '/foo/bar', '/xyz/bar'],
   ['/foo', '/xyz/', '/foo/bar', '/xyz/bar'],
@@ -128,13 +131,13 @@ for (const [redirectTo, want] of REDIRECTS)
     t.is(/\r\nLocation: (.*)\r\n/.exec(answer)?.[1], want);
   });
 
-test('the answer of a route needs no Pod', async (t) => {
+test('a route with a fixed response is served without any Pod', async (t) => {
   const { http, serve } = await lab(t);
   await serve({ backends: [], handling: { answer: { status: 200, text: 'token.thumbprint' }, httpsOnly: true } });
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 200 [^]*\r\n\r\ntoken\.thumbprint\n?$/);
 });
 
-test('copies of a request go to their share of mirrors, which nobody waits for', async (t) => {
+test('each request mirror gets its share of requests, and the proxy does not wait for mirrors', async (t) => {
   const { http, use } = await lab(t);
   const copied = Promise.withResolvers<{ url: string | undefined; header: unknown; body: string }>();
   let never = 0;
@@ -163,18 +166,18 @@ test('copies of a request go to their share of mirrors, which nobody waits for',
 });
 
 for (const name of ['requestTimeoutMs', 'tryTimeoutMs'] as const)
-  test(`${name}: a Pod that takes longer is not waited for`, async (t) => {
+  test(`the proxy responds with 504 when a Pod takes longer than ${name}`, async (t) => {
     const { http, use } = await lab(t);
     const pools = { slow: poolOf([await pod(t, () => undefined)]) };
     await use({ pools, routes: [routeOf('/', 'slow', { handling: { [name]: 50 } })] });
     t.regex(await say(http, get('/')), /^HTTP\/1\.1 504 /);
   });
 
-test('a time limit for the request also ends an answer that has begun', async (t) => {
+test('the request timeout also aborts a response that has already begun', async (t) => {
   const { http, use } = await lab(t);
   const pools = { slow: poolOf([await pod(t, (_, response) => response.write('begun'))]) };
   await use({ pools, routes: [routeOf('/', 'slow', { handling: { requestTimeoutMs: 500 } })] });
-  // On a busy machine it may not have begun.
+  // On a busy machine the response may not have begun before the timeout.
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 (?:200 [^]*begun\r\n$|504 )/);
 });
 
@@ -196,7 +199,7 @@ for (const [title, backends, isGateway, want] of NOWHERE)
     t.is((await say(http, get('/'))).slice(9, 12), want);
   });
 
-test('a backend that leads nowhere keeps its share of the requests', async (t) => {
+test('an invalid backend keeps its weighted share of requests, which get status 500', async (t) => {
   const { http, serve } = await lab(t);
   await serve({
     backends: [
@@ -242,7 +245,7 @@ for (const [title, text, want] of CORS)
     t.regex(await say(http, text), want);
   });
 
-test('of two tables that come at once the later one counts', async (t) => {
+test('when the proxy gets two routing tables concurrently, the later one wins', async (t) => {
   const { http, use } = await lab(t);
   const answer = (text: string): Partial<Route> => ({ handling: { answer: { status: 200, text } } });
   await Promise.all([
@@ -252,7 +255,7 @@ test('of two tables that come at once the later one counts', async (t) => {
   t.regex(await say(http, get('/')), /second/);
 });
 
-test('requests of one connection with the same fields get each what its own route asks for', async (t) => {
+test('requests with identical headers on one connection each get the header changes of their own route', async (t) => {
   const { http, use } = await lab(t);
   const handlings: [path: string, handling: Handling][] = [
     ['/plain', {}],

@@ -1,4 +1,4 @@
-/** Listeners of Gateways that forward what they do not read: TCP, UDP, and TLS that ends at the proxy. */
+/** Tests of Gateway listeners that forward traffic without parsing it: TCP, UDP, and TLS terminated at the proxy. */
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
@@ -16,7 +16,7 @@ import {
   say,
 } from '#test/support/ingress-proxy.ts';
 
-test('TCPRoute: bytes go both ways, the oldest route counts, and the log has the connection', async (t) => {
+test('TCPRoute: bytes are forwarded in both directions, the oldest route wins, and the connection is logged', async (t) => {
   const { use, logged } = await proxyLab(t);
   const port = await freePort();
   const greeting = (name: string): Promise<number> =>
@@ -35,7 +35,7 @@ test('TCPRoute: bytes go both ways, the oldest route counts, and the log has the
   t.regex(line ?? '', / default\/web /);
 });
 
-test('TLSRoute with mode Terminate: the Pod gets what was in the TLS connection, whatever is spoken there', async (t) => {
+test('TLSRoute with mode Terminate: the Pod receives the decrypted bytes, whatever the protocol', async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
   const listener = listenerOf(port, 'db.example', { protocol: 'tls', isOpened: true });
@@ -68,7 +68,7 @@ test('TLSRoute with mode Terminate: the Pod gets what was in the TLS connection,
   t.is(await ask('other.example'), '');
 });
 
-test('UDPRoute: each client has its Pod, and gets the answers', async (t) => {
+test('UDPRoute: each client keeps its own socket to the Pod and receives the replies', async (t) => {
   const { use, told } = await proxyLab(t);
   const pod = createSocket('udp4');
   pod.on('message', (message, { port }) => pod.send(`${message.toString()} from ${port}`, port, HOST));

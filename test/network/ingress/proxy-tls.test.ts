@@ -1,4 +1,7 @@
-/** TLS at the proxy, as ingress-nginx and Gateways have it: certificates of clients, one for all hosts, and browsers that stay with TLS. */
+/**
+ * Tests of TLS at the proxy, as in ingress-nginx and Gateway API: client certificates, the default certificate, and
+ * HSTS.
+ */
 import { once } from 'node:events';
 import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
@@ -55,7 +58,7 @@ async function lab(t: ExecutionContext, handling: Handling, trust: Omit<ClientTr
   return proxy;
 }
 
-test('auth-tls-secret: only clients with a certificate of the authority pass, and the Pod is told whose it is', async (t) => {
+test('auth-tls-secret admits only clients with a certificate from the CA, and passes the certificate to the Pod', async (t) => {
   const friend = await clientOf('friend');
   const stranger = await clientOf('stranger');
   const clients = { trust: 'default/ca', mode: 'on', isPassedOn: true } as const;
@@ -75,7 +78,7 @@ test('auth-tls-secret: only clients with a certificate of the authority pass, an
   t.regex(await ask(https, 'open.example', 'safe.example', friend.shown), /^HTTP\/1\.1 400 /);
 });
 
-test('auth-tls-verify-client: none is enough where a certificate is optional, and any where the Pod decides', async (t) => {
+test('auth-tls-verify-client admits a client without a certificate in optional mode, and any certificate when the Pod decides', async (t) => {
   const friend = await clientOf('friend');
   const stranger = await clientOf('stranger');
   const { https } = await lab(t, { clients: { trust: 'default/ca', mode: 'optional' } }, friend);
@@ -86,7 +89,7 @@ test('auth-tls-verify-client: none is enough where a certificate is optional, an
   t.regex(told['ssl-client-verify'] ?? '', /^FAILED:/);
 });
 
-test('auth-tls-error-page: clients without a certificate are sent there', async (t) => {
+test('auth-tls-error-page redirects clients without a certificate to that page', async (t) => {
   const errorPage = 'https://help.example/certificates';
   const { https } = await lab(t, { clients: { trust: 'default/ca', mode: 'on', errorPage } }, await clientOf('friend'));
   t.regex(
@@ -95,7 +98,7 @@ test('auth-tls-error-page: clients without a certificate are sent there', async 
   );
 });
 
-test('a session with one host cannot be taken to another one that trusts other authorities', async (t) => {
+test('a TLS session with one host cannot be resumed with another host that trusts a different CA', async (t) => {
   const friend = await clientOf('friend');
   const stranger = await clientOf('stranger');
   const { https, use } = await proxyLab(t);
@@ -148,7 +151,7 @@ test('GatewayFrontendClientCertificateValidation: the listener closes connection
   t.regex(await ask(port, 'a.example', 'a.example'), /^HTTP\/1\.1 200 /);
 });
 
-test('a default certificate is shown where none fits, and Strict-Transport-Security is sent by TLS only', async (t) => {
+test('the default certificate is presented when no other matches, and Strict-Transport-Security is sent only over TLS', async (t) => {
   const { http, https, use } = await proxyLab(t);
   const strictTransport = 'max-age=31536000; includeSubDomains';
   const pods = await pod(t, (request, response) => {

@@ -1,4 +1,7 @@
-/** However Ingresses come, change and go: the table that is kept up to date is the one that would be made of all of them at once. */
+/**
+ * Tests that the incrementally updated routing table equals the table built from all Ingresses at once, however they
+ * are created, changed and deleted.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
@@ -50,7 +53,7 @@ const ingressOf = ({ name, host, path, pathType, backend, annotation, hasTls, ha
   },
 });
 
-/** What a proxy has that was told each change. */
+/** Applies the ledger's pending changes to `held`, as a proxy that receives every change would. */
 function follow(ledger: Ledger, held: Held): void {
   const change = ledger.take(false) ?? {};
   exchange(held.routes, change.routes);
@@ -60,7 +63,7 @@ function follow(ledger: Ledger, held: Held): void {
   exchange(held.clientTrusts, change.clientTrusts);
 }
 
-test('Ingresses that come, change and go one by one make the same table, and are told the same, as all at once', (t) => {
+test('adding, changing and deleting Ingresses one by one gives the same table and reports as building from all at once', (t) => {
   fc.assert(
     fc.property(fc.array(ingresses, { maxLength: 12 }), (steps) => {
       const ledger = new Ledger();
@@ -92,7 +95,7 @@ test('Ingresses that come, change and go one by one make the same table, and are
   );
 });
 
-test('routes of Gateways that come, change and go one by one make the same table as all at once', (t) => {
+test('adding, changing and deleting Gateway routes one by one gives the same table as building from all at once', (t) => {
   const steps = fc.record({
     name: fc.constantFrom('a', 'b', 'c'),
     host: fc.constantFrom('x.example', '*.example'),

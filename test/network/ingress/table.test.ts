@@ -1,4 +1,7 @@
-/** What Ingresses become: which rule counts, where it leads, and what is said of those that are wrong. */
+/**
+ * Tests of the routing table built from Ingresses: which rule wins, where it leads, and how invalid Ingresses are
+ * reported.
+ */
 import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Ingress, IngressClass } from '#src/api/objects/networking.ts';
@@ -17,7 +20,7 @@ interface Given {
   age?: number;
   className?: string;
   annotations?: Record<string, string>;
-  /** `HOST PATH TYPE SERVICE:PORT` */
+  /** The Ingress rules, each as `HOST PATH TYPE SERVICE:PORT`. */
   rules?: string[];
   defaultBackend?: string;
   tls?: { hosts: string[]; secretName: string }[];
@@ -86,7 +89,7 @@ const ask = ({ table }: Tabled, url: string, headers: Record<string, string> = {
   return found.route.backends.map(({ pool }) => pool.replace(/^.*\/(.*):.*$/, '$1')).join();
 };
 
-/** The table of the API's documentation, and hosts. */
+/** The path matching examples from the Ingress API documentation, plus cases for hosts. */
 const PATHS: [rules: string[], url: string, want: string][] = [
   [['x.example / Prefix a'], 'x.example/any/path', 'a'],
   [['x.example /foo Exact a'], 'x.example/foo', 'a'],
@@ -107,7 +110,7 @@ const PATHS: [rules: string[], url: string, want: string][] = [
   [['*.example / Prefix a'], 'x.y.example/', 'nothing'],
   [['*.example / Prefix a'], 'example/', 'nothing'],
   [['* / Prefix a', 'x.example /foo Prefix b'], 'x.example/bar', 'a'],
-  // However a path is spelled.
+  // Different spellings of a path must match the same rule.
   [['x.example / Prefix a', 'x.example /admin Prefix b'], 'x.example/%61dmin/x', 'b'],
   [['x.example / Prefix a', 'x.example /admin Prefix b'], 'x.example//admin', 'b'],
   [['x.example / Prefix a', 'x.example /admin Prefix b'], 'x.example/admin%2fx', 'refused'],
@@ -120,7 +123,7 @@ const PATHS: [rules: string[], url: string, want: string][] = [
   [['x.example / Prefix a'], 'x.example/a%b', 'refused'],
 ];
 for (const [rules, url, want] of PATHS)
-  test(`${rules.join(', ')}: ${url} leads to ${want}`, (t) => {
+  test(`with the Ingress rules ${rules.join(', ')}, ${url} is routed to ${want}`, (t) => {
     t.is(ask(made([ingress({ rules })]), url), want);
   });
 
@@ -145,7 +148,7 @@ for (const [title, given, classes, isOurs] of CLASSES)
     t.is(ask(tabled, 'x.example/'), isOurs ? 'a' : 'nothing');
   });
 
-test('the default backend has what no rule of any Ingress leads elsewhere', (t) => {
+test('the default backend gets the requests that no rule of any Ingress matches', (t) => {
   const tabled = made([
     ingress({ defaultBackend: 'a', rules: ['x.example /x Prefix b'] }),
     ingress({ name: 'z', rules: ['* /z Prefix c'] }),
@@ -156,7 +159,7 @@ test('the default backend has what no rule of any Ingress leads elsewhere', (t) 
   );
 });
 
-test('of two Ingresses for one path the older one counts, and the other is told', (t) => {
+test('when two Ingresses have the same path, the older one wins and the newer one is reported as Overlap', (t) => {
   const young = ingress({ name: 'young', rules: ['x.example / Prefix a'] });
   const old = ingress({ name: 'old', age: 9, rules: ['x.example / Prefix b'] });
   const tabled = made([young, old]);
@@ -170,7 +173,7 @@ test('of two Ingresses for one path the older one counts, and the other is told'
   );
 });
 
-test('ports are found by name and by number, and Pods that end are asked only where there are no others', (t) => {
+test('Service ports are resolved by name and by number, and terminating Pods are used only when there are no others', (t) => {
   const { table } = made([ingress({ rules: ['x.example /a Prefix a:http', 'x.example /b Prefix b:80'] })]);
   t.deepEqual(
     Object.values(table.pools).map(({ endpoints }) => endpoints),
@@ -229,12 +232,12 @@ const WRONG: [given: Given, message: RegExp][] = [
   ],
 ];
 for (const [given, message] of WRONG)
-  test(`an Event says ${message.source}`, (t) => {
+  test(`an invalid Ingress gets an Event that matches ${message.source}`, (t) => {
     const [reports] = made([ingress(given)]).reports;
     t.regex(reports?.problems[0]?.message ?? '', message);
   });
 
-test('a path whose protection cannot be had is closed', (t) => {
+test('a path is closed when its access control annotation cannot be applied', (t) => {
   const protections: Record<string, string>[] = [
     { 'whitelist-source-range': 'home' },
     { 'auth-type': 'basic', 'auth-secret': 'gone' },
@@ -249,7 +252,7 @@ test('a path whose protection cannot be had is closed', (t) => {
     t.truthy(made([ingress({ annotations, rules: ['x.example / Prefix a'] })]).table.routes[0]?.handling.closed);
 });
 
-test('auth-tls-secret: the hosts of the Ingress ask their clients for a certificate of its authorities', (t) => {
+test("auth-tls-secret makes the Ingress's hosts request a client certificate from the CAs in the Secret", (t) => {
   const secrets = {
     'default/ca': { metadata: { namespace: 'default', name: 'ca' }, data: { 'ca.crt': btoa(AUTHORITY) } },
   };
@@ -293,14 +296,14 @@ const SNIPPETS: [isClosing: boolean, snippet: string][] = [
   [false, 'return 301 https://new.example/;'],
 ];
 for (const [isClosing, snippet] of SNIPPETS)
-  test(`a path is ${isClosing ? 'closed, since nobody applies' : 'open with'}: ${snippet}`, (t) => {
+  test(`a path is ${isClosing ? 'closed, since nobody applies' : 'open with'} the nginx snippet: ${snippet}`, (t) => {
     const rules = ['x.example / Prefix a'];
     const of = (name: string): boolean =>
       made([ingress({ annotations: { [name]: snippet }, rules })]).table.routes[0]?.handling.closed === name;
     t.deepEqual([of('configuration-snippet'), of('server-snippet')], [isClosing, isClosing]);
   });
 
-test('a snippet that closes single locations closes these, and leaves the others open', (t) => {
+test('a server-snippet that restricts individual locations closes only those locations', (t) => {
   const snippet = `
     location ~ /\\.git { deny all; return 404; }
     location = /metrics { allow 10.0.0.0/8; deny all; }
@@ -318,7 +321,7 @@ test('a snippet that closes single locations closes these, and leaves the others
   t.deepEqual([...closing, '/', '/a.git', '/metrics/a', '/x/admin', '/old'].filter(isClosed), closing);
 });
 
-test('a server-snippet that closes paths held for the whole host: other Ingresses of its namespace are closed, too', (t) => {
+test("a server-snippet that restricts the whole host also closes that host's paths in other Ingresses of the namespace", (t) => {
   const { table, reports } = made([
     ingress({ annotations: { 'server-snippet': 'deny all;' }, rules: ['x.example /a Prefix a'] }),
     ingress({ name: 'same', rules: ['x.example /b Prefix b', 'y.example / Prefix b'] }),
@@ -335,7 +338,7 @@ test('a server-snippet that closes paths held for the whole host: other Ingresse
   );
 });
 
-test('a value that cannot be read gives no request more than the default does', (t) => {
+test('an invalid annotation value never grants more access than the default', (t) => {
   const handlingOf = (annotations: Record<string, string>) =>
     made([ingress({ annotations, rules: ['x.example / Prefix a'] })]).table.routes[0]?.handling;
   const origins = { 'enable-cors': 'true', 'cors-allow-origin': 'https://x.example' };
@@ -348,13 +351,13 @@ test('a value that cannot be read gives no request more than the default does', 
   t.deepEqual(handlingOf(lists)?.allow, ['10.0.0.0/8']);
 });
 
-test('an empty list of addresses does not take the place of one under the other name', (t) => {
+test('an empty whitelist-source-range does not override allowlist-source-range', (t) => {
   const annotations = { 'allowlist-source-range': '10.0.0.0/8', 'whitelist-source-range': '' };
   const { table } = made([ingress({ annotations, rules: ['x.example / Prefix a'] })]);
   t.deepEqual(table.routes[0]?.handling.allow, ['10.0.0.0/8']);
 });
 
-test('a login is decided by the Service that auth-url names, or by whom the DNS of the node finds', (t) => {
+test("auth-url uses the endpoints of the Service that it names, and leaves other hosts to the node's DNS", (t) => {
   const poolFor = (url: string) => {
     const { table, reports } = made([ingress({ annotations: { 'auth-url': url }, rules: ['x.example / Prefix b'] })]);
     const pool = table.pools[table.routes[0]?.handling.external?.pool ?? ''];
@@ -367,7 +370,7 @@ test('a login is decided by the Service that auth-url names, or by whom the DNS 
   t.regex(poolFor('http://gone.login.svc/') ?? '', /^auth-url: Service gone does not exist in namespace login/);
 });
 
-test('from-to-www-redirect: clients of the name with www, or without it, are sent to the other one', (t) => {
+test('from-to-www-redirect redirects between the host names with and without www', (t) => {
   const annotations = { 'from-to-www-redirect': 'true' };
   const one = ingress({ annotations, rules: ['shop.example / Prefix a', 'www.b.example /b Prefix b'] });
   const redirects = (...more: Ingress[]) =>
@@ -380,7 +383,7 @@ test('from-to-www-redirect: clients of the name with www, or without it, are sen
   ]);
 });
 
-test('default-backend answers where no Pod is ready, and for the errors that custom-http-errors names', (t) => {
+test('the default-backend annotation serves requests when no Pod is ready, and the errors listed in custom-http-errors', (t) => {
   const annotations = { 'default-backend': 'b', 'custom-http-errors': '404, 503' };
   const given = ingress({ annotations, rules: ['x.example / Prefix a'] });
   const pods = (isReady: boolean) =>
@@ -402,7 +405,7 @@ test('default-backend answers where no Pod is ready, and for the errors that cus
   );
 });
 
-test('a Service of type ExternalName leads out of the cluster, or to a Service of another namespace', (t) => {
+test('an ExternalName Service routes to an external host or to a Service in another namespace', (t) => {
   const poolFor = (externalName: string, backend = 'away:8080') => {
     const away = { metadata: {}, spec: { type: 'ExternalName', externalName } } as Service;
     const { table, reports } = tableOf({
@@ -425,7 +428,7 @@ test('a Service of type ExternalName leads out of the cluster, or to a Service o
   t.is(poolFor('away.example', 'away:http'), 'Service away is of type ExternalName: name the port by its number');
 });
 
-test('a canary divides the path of its main Ingress by header, then by weight', (t) => {
+test('a canary Ingress splits the traffic of its main Ingress by header first, then by weight', (t) => {
   const main = ingress({ rules: ['x.example / Prefix a'] });
   const canary = ingress({
     name: 'next',
@@ -442,7 +445,7 @@ test('a canary divides the path of its main Ingress by header, then by weight', 
   );
 });
 
-test('canary-by-header-pattern matches anywhere in the value, in its case', (t) => {
+test('canary-by-header-pattern matches anywhere in the header value and is case-sensitive', (t) => {
   const annotations = { canary: 'true', 'canary-by-header': 'X-Group', 'canary-by-header-pattern': 'beta|^new$' };
   const tabled = made([
     ingress({ rules: ['x.example / Prefix a'] }),
@@ -455,7 +458,7 @@ test('canary-by-header-pattern matches anywhere in the value, in its case', (t) 
   );
 });
 
-test('a host with a certificate is served by TLS only, unless the Ingress says otherwise', (t) => {
+test('a host with a certificate is served only over TLS, unless the Ingress sets ssl-redirect to false', (t) => {
   const secrets = { 'default/tls': { metadata: {}, data: { 'tls.crt': 'YQ==', 'tls.key': 'YQ==' } } };
   const one = (annotations: Record<string, string>): boolean =>
     made(
@@ -479,7 +482,7 @@ test('a host with a certificate is served by TLS only, unless the Ingress says o
   });
 });
 
-test('backend-protocol GRPC and GRPCS: Pods are asked in HTTP/2, and refusals are for gRPC', (t) => {
+test('backend-protocol GRPC and GRPCS use HTTP/2 to the Pods and report errors as gRPC statuses', (t) => {
   for (const [asked, protocol] of [
     ['GRPC', 'h2c'],
     ['grpcs', 'h2'],

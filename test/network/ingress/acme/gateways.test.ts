@@ -1,4 +1,4 @@
-/** How certificates come to the listeners of Gateways by themselves, in virtual time. */
+/** Tests of automatic ACME certificates for Gateway listeners, in virtual time. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Gateway, GatewayListener } from '#src/network/ingress/gateway/objects.ts';
@@ -46,7 +46,7 @@ async function led(pool: string[] = []) {
 }
 
 for (const pool of [[], POOL])
-  test(`each listener with a hostname gets a certificate${pool.length > 0 ? ', also at an address of its own' : ', and the next one in time'}`, async (t) => {
+  test(`each Gateway listener with a hostname gets a certificate${pool.length > 0 ? ', also at an address of its own' : ', and the next one in time'}`, async (t) => {
     const c = await led(pool);
     await c.create(GATEWAYS, gateway('web', [http, https('shop.example', 'shop'), https('www.example', 'www')]));
     await c.pass(30_000);
@@ -55,14 +55,14 @@ for (const pool of [[], POOL])
     t.truthy(await c.secret('www'));
     t.is((await c.events('CertificateIssued')).length, 2);
     t.deepEqual(await c.events('CertificateRefused'), []);
-    // The next ones are ordered alike, wherever the Gateway is reached.
+    // Renewal works the same wherever the Gateway is reached, so test it only once.
     if (pool.length > 0) return;
     await c.pass(0.7 * LIFE_MS);
     t.is(c.authority.orders.length, 4);
     t.deepEqual(await c.events('CertificateRefused'), []);
   });
 
-test('a Gateway with an address of its own needs port 80 there; one that shares those of the nodes does not', async (t) => {
+test("ACME needs a port 80 listener on a Gateway with its own address, but not on one that shares the nodes' addresses", async (t) => {
   const own = await led(POOL);
   await own.create(GATEWAYS, gateway('web', [https('shop.example', 'shop'), https('www.example', 'www')]));
   await own.pass(30_000);
@@ -78,7 +78,7 @@ test('a Gateway with an address of its own needs port 80 there; one that shares 
   t.truthy(await shared.secret('shop'));
 });
 
-test('a Secret that a person has made stays, also beside one that is made', async (t) => {
+test("ACME keeps a Gateway's TLS Secret that a user created, and still issues the other listener's certificate", async (t) => {
   const c = await led();
   const data = { 'tls.crt': btoa('theirs'), 'tls.key': btoa('theirs') };
   const metadata = { namespace: 'default', name: 'shop' };
@@ -101,7 +101,7 @@ const REFUSED: [title: string, listeners: GatewayListener[], message: RegExp][] 
   ],
   ['name-of-another', [https('bank.example', 'a')], /bank\.example belongs to an older Ingress of namespace bank$/],
 ];
-test('what cannot be had is told, and nobody is asked for it', async (t) => {
+test('a Gateway listener that cannot get a certificate gets an Event, and no ACME order is placed', async (t) => {
   const c = await led();
   const bank = { metadata: { name: 'bank' }, apiVersion: 'v1', kind: 'Namespace' };
   await c.create({ group: '', version: 'v1', resource: 'namespaces' }, bank);
@@ -129,7 +129,7 @@ test('what cannot be had is told, and nobody is asked for it', async (t) => {
   t.deepEqual(c.authority.orders, []);
 });
 
-test('a name that stands only in a route belongs to the namespace of the route, and to that of its Gateway', async (t) => {
+test('for ACME, a hostname that appears only in an HTTPRoute belongs to the namespaces of that route and of its Gateway', async (t) => {
   const c = await led();
   const bank = { metadata: { name: 'bank' }, apiVersion: 'v1', kind: 'Namespace' };
   await c.create({ group: '', version: 'v1', resource: 'namespaces' }, bank);
@@ -165,7 +165,7 @@ test('a name that stands only in a route belongs to the namespace of the route, 
   t.truthy(await c.secret('bank'));
 });
 
-test('an order for a Gateway outlives the change to a leader that has not seen Gateways yet', async (t) => {
+test('an ACME order for a Gateway survives a change to a leader that has not listed Gateways yet', async (t) => {
   const c = await led();
   await c.create(GATEWAYS, gateway('web', [https('shop.example', 'shop')]));
   while (c.authority.orders.length === 0) await c.pass(50);

@@ -1,4 +1,7 @@
-/** How a certificate comes to an Ingress by itself, in virtual time. The driver is tested with a real authority: test/base/ports/acme.test.ts. */
+/**
+ * Tests of automatic ACME certificates for Ingresses, in virtual time. The driver is tested against a real certificate
+ * authority in test/base/ports/acme.test.ts.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
@@ -35,7 +38,7 @@ async function led() {
   return { ...c, node };
 }
 
-test('a host that asks gets a certificate, and the next one when a third of its life is left', async (t) => {
+test('an Ingress that requests ACME gets a certificate, which is renewed when a third of its lifetime is left', async (t) => {
   const c = await led();
   await c.create(CONFIG_MAPS, settings());
   await c.create(INGRESSES, shop());
@@ -61,7 +64,7 @@ test('a host that asks gets a certificate, and the next one when a third of its 
   t.not((await c.secret('shop-tls'))?.data?.['tls.crt'], first?.data?.['tls.crt']);
 });
 
-test('nobody is asked without a name of an authority, or without the wish of an Ingress', async (t) => {
+test('no certificate authority is contacted unless one is configured and an Ingress requests a certificate', async (t) => {
   const c = await led();
   await c.create(INGRESSES, shop());
   await c.pass(60_000);
@@ -77,7 +80,7 @@ test('nobody is asked without a name of an authority, or without the wish of an 
   t.deepEqual(c.authority.opened, []);
 });
 
-test('the authority that the settings of the cluster name counts, and not that of the ConfigMap', async (t) => {
+test('the ACME directory in the cluster settings takes precedence over the one in the ConfigMap', async (t) => {
   const c = await led();
   for (const one of OBJECTS) await c.run(applyFirstObjects(c.admin, [one]));
   await c.create(CONFIG_MAPS, settings());
@@ -92,7 +95,7 @@ test('the authority that the settings of the cluster name counts, and not that o
   );
 });
 
-test('every proxy answers before the authority is told, and a new leader goes on with the order', async (t) => {
+test('an ACME challenge is reported only after every proxy serves it, and a new leader continues the order', async (t) => {
   const c = await led();
   const other = await c.addNode('n2', '192.0.2.2');
   await c.create(CONFIG_MAPS, settings());
@@ -114,7 +117,7 @@ test('every proxy answers before the authority is told, and a new leader goes on
   t.is(c.answerAt('n2', path, 'shop.example'), undefined);
 });
 
-test('a node that leads no more keeps nothing of what it has begun', async (t) => {
+test('a node that lost leadership during an ACME order stores nothing of that order', async (t) => {
   const c = await led();
   await c.create(CONFIG_MAPS, settings());
   c.authority.meanwhile = () => {
@@ -131,7 +134,7 @@ test('a node that leads no more keeps nothing of what it has begun', async (t) =
   );
 });
 
-test('a name that leads elsewhere is tried less and less often, and at once when its order is deleted', async (t) => {
+test('a failing ACME challenge is retried with back-off, and at once when its order is deleted', async (t) => {
   const c = await led();
   c.authority.lost.add('shop.example');
   await c.create(CONFIG_MAPS, settings());
@@ -148,7 +151,7 @@ test('a name that leads elsewhere is tried less and less often, and at once when
   t.truthy(await c.secret('shop-tls'));
 });
 
-test('an authority that does not answer is an Event, too', async (t) => {
+test('an unreachable certificate authority is reported in an Event, and the order succeeds once it is back', async (t) => {
   const c = await led();
   c.authority.isGone = true;
   await c.create(CONFIG_MAPS, settings());
@@ -160,7 +163,7 @@ test('an authority that does not answer is an Event, too', async (t) => {
   t.truthy(await c.secret('shop-tls'));
 });
 
-test('an authority may want a certificate back early, and may ask to be left alone', async (t) => {
+test("ACME honours the authority's early renewal window and its request to retry later", async (t) => {
   const c = await led();
   await c.create(CONFIG_MAPS, settings());
   await c.create(INGRESSES, shop());
@@ -182,7 +185,7 @@ test('an authority may want a certificate back early, and may ask to be left alo
   t.truthy(await other.secret('shop-tls'));
 });
 
-test('an account that the authority has given: its id and key are in a Secret', async (t) => {
+test('ACME external account binding reads its id and key from a Secret', async (t) => {
   const c = await led();
   await c.create(CONFIG_MAPS, settings({ externalAccount: 'customer' }));
   await c.create(INGRESSES, shop());
@@ -199,7 +202,7 @@ test('an account that the authority has given: its id and key are in a Secret', 
   t.truthy(await c.secret('shop-tls'));
 });
 
-test('a certificate that a person has put there stays, also into a Secret that was made here', async (t) => {
+test('ACME never overwrites a certificate that a user stored, even in a Secret that ACME created', async (t) => {
   const c = await led();
   const data = { 'tls.crt': btoa('theirs'), 'tls.key': btoa('theirs') };
   const metadata = { namespace: 'default', name: 'shop-tls' };
@@ -225,7 +228,7 @@ const REFUSED: [title: string, ingress: Ingress, message: RegExp][] = [
   ['no TLS', shop('', { tls: [] }), /^kontiki\/acme needs an entry in spec\.tls/],
   ['a name of another namespace', shop('bank.example'), /bank\.example belongs to an older Ingress of namespace bank$/],
 ];
-test('what cannot be had is told, and nobody is asked for it', async (t) => {
+test('an Ingress that cannot get a certificate gets an Event, and no ACME order is placed', async (t) => {
   const c = await led();
   await c.create(CONFIG_MAPS, settings());
   const bank = { metadata: { name: 'bank' }, apiVersion: 'v1', kind: 'Namespace' };
@@ -256,7 +259,7 @@ const SETTINGS: [data: Record<string, string>, message: RegExp][] = [
   [{ authority: 'x' }, /authority must be a certificate in PEM/],
 ];
 for (const [data, message] of SETTINGS)
-  test(`settings ${JSON.stringify(data)} are told to be wrong, and taken once they are right`, async (t) => {
+  test(`the invalid ACME settings ${JSON.stringify(data)} are reported in an Event, and corrected settings are used`, async (t) => {
     const c = await led();
     await c.create(CONFIG_MAPS, settings(data));
     await c.create(INGRESSES, shop());
@@ -269,7 +272,7 @@ for (const [data, message] of SETTINGS)
     t.truthy(await c.secret('shop-tls'));
   });
 
-test('an order that failed while the clock was ahead is made again soon after its correction', async (t) => {
+test('an ACME order that failed while the clock was ahead is retried soon after the clock is corrected', async (t) => {
   const c = await led();
   const aheadMs = 20 * 86_400_000;
   c.authority.lost.add('shop.example');

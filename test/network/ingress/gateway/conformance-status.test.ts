@@ -1,6 +1,7 @@
 /**
- * What the conformance tests of Gateway API look for in the status of objects, for the features that the GatewayClass claims. Titles are
- * the names of those tests. Others are in table.test.ts; those with requests are in conformance.test.ts.
+ * Tests of the object statuses that the Gateway API conformance tests check, for the features that the GatewayClass
+ * claims. Each title starts with the name of the conformance test. More status tests are in table.test.ts; tests that
+ * send requests are in conformance.test.ts.
  */
 import test from 'ava';
 import { pooledAddressing } from '#src/network/ingress/gateway/addresses.ts';
@@ -68,7 +69,7 @@ for (const [title, reference, want, more] of CERTIFICATES)
 const web = { name: 'web', port: 80 };
 const services = [service('web')];
 
-test('GatewayModifyListeners: a listener that is added has a status and routes, one that is removed leaves it', (t) => {
+test('GatewayModifyListeners: an added listener gets a status and routes, and a removed listener leaves the status', (t) => {
   const one = gateway('gate', {});
   const objects = { services, gateways: [one], routes: [httpRoute('r', { rules: [{ backendRefs: [web] }] })] };
   const names = (): unknown[] =>
@@ -96,7 +97,7 @@ test('GatewayWithAttachedRoutesWithPort8080: a route with a sectionName counts a
   );
 });
 
-test('GatewayInvalidTLSBackendConfiguration: the reference is told, and the Gateway is accepted all the same', (t) => {
+test('GatewayInvalidTLSBackendConfiguration: an invalid client certificate reference is reported, and the Gateway is still accepted', (t) => {
   const one = gateway('gate');
   one.spec.tls = { backend: { clientCertificateRef: { name: 'none' } } };
   const { conditions } = statusOf({ gateways: [one] });
@@ -161,7 +162,7 @@ for (const [title, validation, accepted, resolved] of POLICIES)
     t.is(find(ancestor?.conditions, 'ResolvedRefs'), resolved);
   });
 
-test('BackendTLSPolicyConflictResolution: a policy for one port lives beside one for the whole Service', (t) => {
+test('BackendTLSPolicyConflictResolution: a policy for one port does not conflict with one for the whole Service', (t) => {
   const policy = (name: string, sectionName?: string): BackendTlsPolicy => {
     const one = tlsPolicy(name, 'web', { wellKnownCACertificates: 'System', hostname: `${name}.example` });
     one.spec.targetRefs = one.spec.targetRefs.map((target) => ({ ...target, ...(sectionName && { sectionName }) }));
@@ -211,7 +212,7 @@ for (const [title, addresses, ip, want] of ADDRESSES)
     );
   });
 
-test('HTTPRouteServiceTypes: a headless Service, and one whose EndpointSlices somebody wrote', (t) => {
+test('HTTPRouteServiceTypes: a headless Service and a Service with manual EndpointSlices both work as backends', (t) => {
   const headless = service('headless', { pods: [3000, 3001] });
   headless.spec = { ...headless.spec, clusterIP: 'None' };
   const manual = service('manual', { pods: [3002] });

@@ -1,6 +1,7 @@
 /**
- * What the conformance tests of Gateway API look for in the profiles GATEWAY-HTTP and GATEWAY-GRPC, core and the features that the
- * GatewayClass claims: from the objects, through the real proxy, to small servers for Pods. Titles are the names of those tests.
+ * Tests of what the Gateway API conformance tests check in the profiles GATEWAY-HTTP and GATEWAY-GRPC, for the core
+ * features and those that the GatewayClass claims. Requests go through the real proxy to small servers that stand in
+ * for Pods. Titles name the conformance tests.
  */
 import { once } from 'node:events';
 import { request as askPlainly, type IncomingHttpHeaders, type IncomingMessage, type ServerResponse } from 'node:http';
@@ -29,10 +30,10 @@ const GROUP = 'gateway.networking.k8s.io';
 interface Answer {
   status: number;
   headers: IncomingHttpHeaders;
-  /** Of the Pod; '' if the proxy answered. */
+  /** The name of the Pod that responded, or '' if the proxy responded itself. */
   pod: string;
   url: string;
-  /** What the Pod saw. */
+  /** The request headers that the Pod received. */
   sent: IncomingHttpHeaders;
 }
 
@@ -40,7 +41,7 @@ interface Asking {
   host?: string;
   method?: string;
   headers?: Record<string, string | string[]>;
-  /** Port of the Gateway. */
+  /** The Gateway port to send the request to. */
   port?: number;
   gateway?: string;
   authority?: string;
@@ -48,15 +49,15 @@ interface Asking {
 
 interface Lab {
   ask: (path: string, asking?: Asking) => Promise<Answer>;
-  /** `NAME` of the Pod that answers, or the status. */
+  /** Sends a request and returns the name of the Pod that responded, or else the status code. */
   who: (path: string, asking?: Asking) => Promise<string>;
   use: (objects: Objects) => Promise<void>;
   portOf: (gateway: string, port: number) => number;
-  /** Requests by Pod. */
+  /** The number of requests that each Pod received. */
   counts: Record<string, number>;
 }
 
-/** Pods `v1`, `v2` and `v3` behind Services of these names. */
+/** Starts a proxy with the Pods `v1`, `v2` and `v3` behind Services of the same names. */
 async function lab(t: ExecutionContext, objects: Objects): Promise<Lab> {
   const proxy = await proxyLab(t);
   const counts: Record<string, number> = {};
@@ -130,7 +131,7 @@ const path = (value: string, type: 'PathPrefix' | 'Exact' | 'RegularExpression' 
 const header = (name: string, value: string): HttpMatch => ({ headers: [{ name, value }] });
 const route = (...rules: RouteRule<HttpMatch>[]) => httpRoute('route', { rules });
 
-/** Objects, then requests with the Pod or the status that answers them. */
+/** Matching cases. Each has the objects, then requests with the Pod or status code expected to answer them. */
 const MATCHING: [title: string, objects: Objects, wanted: [path: string, want: string, asking?: Asking][]][] = [
   [
     'HTTPRouteSimpleSameNamespace',
@@ -380,7 +381,7 @@ for (const [title, objects, wanted] of MATCHING)
     for (const [at, want, asking] of wanted) t.is(await who(at, asking), want, `${at} ${JSON.stringify(asking)}`);
   });
 
-test('HTTPRouteCrossNamespace, HTTPRouteReferenceGrant, HTTPRouteInvalidReferenceGrant, HTTPRoutePartiallyInvalidViaInvalidReferenceGrant', async (t) => {
+test('HTTPRouteCrossNamespace, HTTPRouteReferenceGrant, HTTPRouteInvalidReferenceGrant, HTTPRoutePartiallyInvalidViaInvalidReferenceGrant: a backend in another namespace needs a ReferenceGrant', async (t) => {
   const gate = gateway('gate', {
     allowedRoutes: { namespaces: { from: 'Selector', selector: { matchLabels: { team: 'a' } } } },
   });
@@ -409,7 +410,7 @@ test('HTTPRouteCrossNamespace, HTTPRouteReferenceGrant, HTTPRouteInvalidReferenc
   t.is(await who('/near'), '404');
 });
 
-test('HTTPRouteWeight, and the share of a backend that is not there is refused', async (t) => {
+test('HTTPRouteWeight: requests are split by weight, and the share of a missing backend gets status 500', async (t) => {
   const weighed = (...weights: [string, number][]) =>
     route(rule('', [], { backendRefs: weights.map(([name, weight]) => ref(name, { weight })) }));
   const { who, use, counts } = await lab(t, { routes: [weighed(['v1', 70], ['v2', 30], ['v3', 0])] });
@@ -424,7 +425,7 @@ test('HTTPRouteWeight, and the share of a backend that is not there is refused',
 
 const filtered = (...filters: Filter[]) => route(rule('v1', [], { filters }));
 
-test('HTTPRouteRequestHeaderModifier, HTTPRouteResponseHeaderModifier', async (t) => {
+test('HTTPRouteRequestHeaderModifier, HTTPRouteResponseHeaderModifier: filters set, add and remove headers', async (t) => {
   const change = {
     set: [{ name: 'X-Set', value: 'new' }],
     add: [{ name: 'X-Add', value: 'more' }],
@@ -445,7 +446,7 @@ test('HTTPRouteRequestHeaderModifier, HTTPRouteResponseHeaderModifier', async (t
   t.like(headers, { 'x-set': 'new', 'x-add': 'more' });
 });
 
-test('HTTPRouteBackendRequestHeaderModifier, HTTPRouteRequestHeaderModifierBackendWeights', async (t) => {
+test('HTTPRouteBackendRequestHeaderModifier, HTTPRouteRequestHeaderModifierBackendWeights: each backend applies its own header filter', async (t) => {
   const backendRefs = ['v1', 'v2'].map((name) =>
     ref(name, {
       filters: [{ type: 'RequestHeaderModifier', requestHeaderModifier: { set: [{ name: 'backend', value: name }] } }],
@@ -507,7 +508,7 @@ test('redirects', async (t) => {
   }
 });
 
-test('HTTPRouteRewriteHost, HTTPRouteRewritePath', async (t) => {
+test('HTTPRouteRewriteHost, HTTPRouteRewritePath: the Pod receives the rewritten host and path', async (t) => {
   const rewrite = (urlRewrite: Filter['urlRewrite'] & object): Filter[] => [{ type: 'URLRewrite', urlRewrite }];
   const prefix = (replacePrefixMatch: string) => rewrite({ path: { type: 'ReplacePrefixMatch', replacePrefixMatch } });
   const objects = {
@@ -533,7 +534,7 @@ test('HTTPRouteRewriteHost, HTTPRouteRewritePath', async (t) => {
   t.is((await ask('/full')).sent.host, 'one.example');
 });
 
-test('HTTPRouteRequestMirror, HTTPRouteRequestMultipleMirrors, HTTPRouteRequestPercentageMirror', async (t) => {
+test('HTTPRouteRequestMirror, HTTPRouteRequestMultipleMirrors, HTTPRouteRequestPercentageMirror: each mirror gets its share of requests', async (t) => {
   const mirror = (name: string, more: object = {}): Filter => ({
     type: 'RequestMirror',
     requestMirror: { backendRef: ref(name), ...more },
@@ -546,7 +547,7 @@ test('HTTPRouteRequestMirror, HTTPRouteRequestMultipleMirrors, HTTPRouteRequestP
   t.true(Math.abs((counts['v3'] ?? 0) - 36) < 30, String(counts['v3']));
 });
 
-test('HTTPRouteTimeoutRequest, HTTPRouteTimeoutBackendRequest', async (t) => {
+test('HTTPRouteTimeoutRequest, HTTPRouteTimeoutBackendRequest: a slow Pod gives status 504 unless the timeout is 0s', async (t) => {
   const objects = {
     routes: [
       route(
@@ -620,7 +621,7 @@ const secure = (hostname: string, secret: string) => ({
   tls: { certificateRefs: [{ name: secret }] },
 });
 
-test('HTTPRouteHTTPSListener, HTTPRouteHTTPSListenerDetectMisdirectedRequests', async (t) => {
+test('HTTPRouteHTTPSListener, HTTPRouteHTTPSListenerDetectMisdirectedRequests: each host gets its certificate, and misdirected requests are rejected', async (t) => {
   const one = await signed('*.shop.example');
   const two = await signed('two.shop.example');
   const objects: Objects = {
@@ -675,7 +676,7 @@ test('HTTPRouteBackendProtocolWebSocket', async (t) => {
   t.pass();
 });
 
-/** A Pod that speaks HTTP/2 without TLS and says its name. */
+/** Starts a Pod stand-in that speaks HTTP/2 without TLS and responds with its name. */
 async function h2Pod(t: ExecutionContext, name: string): Promise<number> {
   const server = createHttp2((request, response) => {
     response.writeHead(200, {
@@ -713,7 +714,7 @@ async function callHttp2(
   };
 }
 
-test('GRPCExactMethodMatching, GRPCRouteHeaderMatching, GRPCRouteListenerHostnameMatching, GRPCRouteNamedRule, GRPCRouteWeight', async (t) => {
+test('GRPCExactMethodMatching, GRPCRouteHeaderMatching, GRPCRouteListenerHostnameMatching, GRPCRouteNamedRule, GRPCRouteWeight: gRPC calls reach the matching backend', async (t) => {
   const services = await Promise.all(
     ['g1', 'g2', 'g3'].map(async (name) => service(name, { pods: [await h2Pod(t, name)] })),
   );
@@ -754,7 +755,7 @@ test('HTTPRouteBackendProtocolH2C', async (t) => {
   t.is(await call('/', { ':method': 'GET', 'content-type': 'text/plain' }), 'h2');
 });
 
-test('BackendTLSPolicy, BackendTLSPolicySANValidation: Pods are trusted by name and authority', async (t) => {
+test("BackendTLSPolicy, BackendTLSPolicySANValidation: a Pod's certificate is verified against the policy's hostname and CA", async (t) => {
   const own = await signed('pod.example', 'other.example');
   const server = createSecureServer({ allowHTTP1: true, cert: own.certificatePem, key: own.keyPem }, (_, response) => {
     response.setHeader('x-from-pod', 'yes');
@@ -786,7 +787,7 @@ test('BackendTLSPolicy, BackendTLSPolicySANValidation: Pods are trusted by name 
   t.is(await withPolicy(names('wrong.example'), own.authorityPem), '502');
 });
 
-test('TLSRouteSimpleSameNamespace: the Pod has the certificate, and the server name chooses the route', async (t) => {
+test('TLSRouteSimpleSameNamespace: TLS is passed through to the Pod, and the server name selects the route', async (t) => {
   const own = await signed('one.example');
   const server = createSecure({ cert: own.certificatePem, key: own.keyPem }, (socket) =>
     socket.end('from the Pod'),
@@ -814,7 +815,7 @@ test('TLSRouteSimpleSameNamespace: the Pod has the certificate, and the server n
   };
   t.is(await say('one.example'), 'from the Pod');
   t.is(await say('two.example'), '');
-  // A backend that is not there, or that no ReferenceGrant allows: the connection is refused.
+  // The connection is refused if the backend does not exist or no ReferenceGrant allows it.
   t.is(await say('lost.example'), '');
   t.is(await say('denied.example'), '');
 });

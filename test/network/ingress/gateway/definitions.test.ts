@@ -1,4 +1,7 @@
-/** The definitions of Gateway API that every cluster starts with: they are what the tables say, and refuse what they should. */
+/**
+ * Tests of the Gateway API CRDs that every cluster starts with: they match the tables they are generated from, and
+ * reject invalid objects.
+ */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
@@ -23,7 +26,7 @@ async function cluster(): Promise<ApiFixture> {
   return f;
 }
 
-/** What the server says to it, '' if it takes it. */
+/** Returns the API server's error message for an object, or '' if it accepts the object. */
 async function refusalOf(kind: string, spec: object): Promise<string> {
   const f = await (known ??= cluster());
   const namespace = kind === 'GatewayClass' ? {} : { namespace: 'default' };
@@ -37,7 +40,7 @@ async function refusalOf(kind: string, spec: object): Promise<string> {
   }
 }
 
-test('the manifest is what the tables give; if not, run test/scripts/gateway-api/definitions.ts', (t) => {
+test('the Gateway API manifest matches its generator (if not, run test/scripts/gateway-api/definitions.ts)', (t) => {
   t.is(readFileSync(FILE, 'utf8'), fileText());
 });
 
@@ -59,7 +62,7 @@ const cors = (allowOrigins: string[]): object => ({ type: 'CORS', cors: { allowO
 const mirror = (more: object): object => ({ type: 'RequestMirror', requestMirror: { backendRef: web, ...more } });
 const certificate = { certificateRefs: [{ name: 'tls' }] };
 
-/** A text that the refusal has; '' for objects that are right. */
+/** Validation cases. `refusal` is text that the error must contain, or '' for a valid object. */
 const CASES: [kind: string, title: string, spec: object, refusal: string][] = [
   ['HTTPRoute', 'a plain route', route({}), ''],
   [

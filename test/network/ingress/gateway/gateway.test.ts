@@ -1,4 +1,7 @@
-/** The node's side of Gateways: what is followed, told and written. The proxy is played, the API is not. */
+/**
+ * Tests of the node's Gateway controller: which objects it watches, what it sends to the proxy, and which statuses it
+ * writes. The proxy is a fake; the API is real.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -109,7 +112,7 @@ async function lab(pool: string[] = []) {
 const brief = (conditions: { type: string; status: string; reason: string }[] | undefined): string =>
   (conditions ?? []).map(({ type, status, reason }) => `${type} ${status} ${reason}`).join(', ');
 
-test('classes of ours are accepted; Gateways of others start no proxy, and ours are told where they are reached', async (t) => {
+test("Kontiki's GatewayClass is accepted, and only its Gateways start a proxy and get their addresses in the status", async (t) => {
   const c = await lab();
   await c.give();
   const { status } = await c.run(c.admin.get<GatewayClass>(CLASSES, 'kontiki'));
@@ -146,7 +149,7 @@ test('classes of ours are accepted; Gateways of others start no proxy, and ours 
   t.false(c.proxy.isRunning);
 });
 
-test('after a restart of the node the first table has the Gateways at their former ports, which the new proxy takes over', async (t) => {
+test('after a node restart, the first routing table keeps the Gateways on their former ports for the new proxy to take over', async (t) => {
   const c = await lab();
   await c.give();
   await c.gateway('web');
@@ -158,7 +161,7 @@ test('after a restart of the node the first table has the Gateways at their form
   t.like(c.proxy.table?.listeners?.[0], { id: 'default/web/web', port: 10_080 });
 });
 
-test('with a pool each Gateway has a Service of its own, which leads to ports that the proxies have open', async (t) => {
+test('with an address pool, each Gateway gets its own Service, which targets ports that the proxies listen on', async (t) => {
   const c = await lab(['198.51.100.10-198.51.100.20']);
   await c.give();
   for (const name of ['one', 'two'])
@@ -227,7 +230,7 @@ test('with a pool each Gateway has a Service of its own, which leads to ports th
   );
 });
 
-test('definitions that go and come back are followed again', async (t) => {
+test('Gateways are watched again after their CRD is deleted and recreated', async (t) => {
   const c = await lab();
   await c.give();
   const ofDefinitions = ref('customresourcedefinitions', 'apiextensions.k8s.io');

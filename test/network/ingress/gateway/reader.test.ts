@@ -1,4 +1,4 @@
-/** Secrets are read one by one while a watch tells of their changes: the two may overtake each other. */
+/** Tests of the Secret reader, whose individual GET requests can race with the watch that reports changes. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -7,7 +7,7 @@ import { SECRETS } from '#src/api/resources.ts';
 import { createObjectReader } from '#src/network/ingress/gateway/reader.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
-test('a Secret that is made while it is asked for is read again', async (t) => {
+test('the Secret reader reads a Secret again if it was created while the first read was in flight', async (t) => {
   const { admin, run } = await controlPlane();
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'tls', namespace: 'default' } };
   let overtake = async (): Promise<void> => {
@@ -29,7 +29,7 @@ test('a Secret that is made while it is asked for is read again', async (t) => {
   t.is(reader.get('default', 'tls')?.metadata.name, 'tls');
 });
 
-test('a Secret that cannot be decrypted counts as missing until it can, and keeps out no other', async (t) => {
+test('a Secret that cannot be decrypted is treated as missing until it can be, and does not block other Secrets', async (t) => {
   const { admin, run } = await controlPlane();
   for (const name of ['lost', 'tls'])
     await run(

@@ -1,4 +1,7 @@
-/** Gateways and routes → what they are told, and which routes win. Sentences of the reference of Gateway API are the titles. */
+/**
+ * Tests of the routing table built from Gateways and routes: the statuses they get, and which routes win. The titles
+ * follow the Gateway API reference.
+ */
 import test from 'ava';
 import type {
   Gateway,
@@ -28,7 +31,10 @@ const PEM = (what: string): string => `-----BEGIN ${what}-----\nMAAA\n-----END $
 const CERTIFICATE = { 'tls.crt': PEM('CERTIFICATE'), 'tls.key': PEM('PRIVATE KEY') };
 
 type Conditions = { type: string; status: string; reason: string }[];
-/** `Accepted+ ResolvedRefs-InvalidKind`: what is as it should be needs no reason. */
+/**
+ * Formats conditions briefly, as in `Accepted+ ResolvedRefs-InvalidKind`. A condition in its normal state is printed
+ * without its reason.
+ */
 const brief = (conditions: Conditions): string =>
   conditions
     .filter(({ type, status }) => type !== 'Conflicted' || status === 'True')
@@ -182,7 +188,7 @@ for (const [title, given, want, ofGateway, more] of LISTENERS)
     if (ofGateway !== undefined) t.is(brief(status(gatewayTableOf(factsOf(objects))).conditions ?? []), ofGateway);
   });
 
-test('Gateways that share an address: the older one keeps a host, and the younger one is told who has it', (t) => {
+test("when Gateways share an address, the older one keeps a host and the newer one's listener gets PortUnavailable", (t) => {
   const gateways = [gateway('old'), gateway('new', {}, { hostname: 'a.example' })];
   t.deepEqual(listeners({ gateways: gateways.toReversed() }, 0), [
     `l0 0 : Accepted-PortUnavailable Programmed-Invalid ResolvedRefs`,
@@ -191,7 +197,7 @@ test('Gateways that share an address: the older one keeps a host, and the younge
   t.deepEqual(listeners({ gateways, place: { isShared: false } }, 1), [`l0 0 ${BOTH}: ${ALL}`, `l1 0 ${BOTH}: ${ALL}`]);
 });
 
-test('the authorities of clients are a ConfigMap with certificates, for all ports that say nothing else', (t) => {
+test("a Gateway's client CA comes from a ConfigMap with certificates, and applies to all ports without a perPort override", (t) => {
   const validation: { caCertificateRefs: Reference[] } = { caCertificateRefs: [{ name: 'clients' }] };
   const secured = gateway('gate', https(), https({ port: 444 }));
   secured.spec.tls = { frontend: { default: { validation }, perPort: [{ port: 444, tls: {} }] } };
@@ -219,7 +225,7 @@ test('the authorities of clients are a ConfigMap with certificates, for all port
   }
 });
 
-test('ListenerSets: a Gateway takes none unless it says so; its own listeners come first, then the older set', (t) => {
+test('a Gateway accepts ListenerSets only if it allows them, and its own listeners take precedence, then the older set', (t) => {
   const gate = gateway('gate', { hostname: 'a.example' });
   const objects: Objects = {
     gateways: [gate],
@@ -267,7 +273,7 @@ test('ListenerSets: a Gateway takes none unless it says so; its own listeners co
   ]);
 });
 
-test('what nobody here has is refused: parameters, names as addresses', (t) => {
+test('a Gateway with an unsupported parametersRef or a hostname address is not accepted', (t) => {
   const conditions = (spec: Partial<Gateway['spec']>): string => {
     const one = gateway('gate');
     Object.assign(one.spec, spec);
@@ -384,14 +390,14 @@ test('attachedRoutes counts accepted routes only, also those of a listener that 
   ]);
 });
 
-test('entries of other controllers stay in the status, and those of a parent that has gone do not', (t) => {
+test('routeStatus keeps the entries of other controllers and drops our entry for a parent that is no longer referenced', (t) => {
   const route = httpRoute('r', { ...to(web), parentRefs: [{ name: 'theirs' }] });
   const entry = (controllerName: string) => ({ parentRef: { name: 'gate' }, controllerName, conditions: [] });
   route.status = { parents: [entry('kontiki/gateway'), entry('x.example/other')] };
   t.deepEqual(routeStatus(route, undefined, NOW), [entry('x.example/other')]);
 });
 
-test('a condition keeps its time while its status stays, and carries the generation that it is about', (t) => {
+test('a Gateway condition keeps its lastTransitionTime while its status is unchanged, and updates observedGeneration', (t) => {
   const one = gateway('gate');
   const first = status(gatewayTableOf(factsOf({ gateways: [one] })));
   one.status = {
@@ -403,7 +409,7 @@ test('a condition keeps its time while its status stays, and carries the generat
   t.like(accepted, { observedGeneration: 2, lastTransitionTime: '2026-01-01T00:00:00Z' });
 });
 
-test('which rule wins: exact paths, then longer prefixes, a method, more headers, more queries, the older route, the first rule', (t) => {
+test('HTTPRoute precedence is exact path, longer prefix, method, more headers, more query parameters, older route, first rule', (t) => {
   const value = (name: string) => ({ name, value: 'x' });
   const rules: [name: string, match: object][] = [
     ['all', {}],
@@ -425,7 +431,7 @@ test('which rule wins: exact paths, then longer prefixes, a method, more headers
   );
 });
 
-test('gRPC: the longest service wins, then the longest method, then headers', (t) => {
+test('GRPCRoute precedence is longest service, then longest method, then headers', (t) => {
   const rules: [name: string, method?: object, headers?: object[]][] = [
     ['all'],
     ['headers', undefined, [{ name: 'a', value: 'b' }]],
@@ -447,7 +453,7 @@ test('gRPC: the longest service wins, then the longest method, then headers', (t
   t.true(part.routes.every(({ backends }) => part.pools[backends[0]?.pool ?? '']?.protocol === 'h2c'));
 });
 
-test('hosts of a route outside of those of the listener are dead there', (t) => {
+test("a route serves only those of its hostnames that intersect with the listener's hostname", (t) => {
   const gateways = [gateway('gate', { hostname: 'very.specific.example' }, { hostname: '*.wild.example' })];
   const hostnames = ['*.specific.example', 'a.wild.example', 'wild.example', '*.b.wild.example'];
   const { part } = gatewayTableOf(
@@ -463,7 +469,7 @@ test('hosts of a route outside of those of the listener are dead there', (t) => 
   );
 });
 
-test('of two policies for a Service the older one counts, and the authority of a ConfigMap must be one', (t) => {
+test('the older of two BackendTLSPolicies for a Service wins, and its ConfigMap must contain a CA certificate', (t) => {
   const authority = { caCertificateRefs: [{ group: '', kind: 'ConfigMap', name: 'ca' }] };
   const objects: Objects = {
     routes: [httpRoute('r', to(web))],
@@ -487,7 +493,7 @@ test('of two policies for a Service the older one counts, and the authority of a
   ]);
 });
 
-test('a timeout that is longer than a timer can wait does not end requests at once', (t) => {
+test('a route timeout beyond the maximum timer delay is clamped instead of firing at once', (t) => {
   const timeouts = { request: '1000h', backendRequest: '99999h' };
   const route = httpRoute('r', { rules: [{ timeouts, backendRefs: [{ name: 'web', port: 80 }] }] });
   const { part } = gatewayTableOf(factsOf({ routes: [route], services: [service('web')] }));

@@ -1,4 +1,4 @@
-/** The file of the access log, and the sums of what several workers count. */
+/** Tests of the access log file, and of summing the metrics of several workers. */
 import { mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,7 +6,7 @@ import test from 'ava';
 import { openLogFile } from '#src/network/ingress/process/access-log.ts';
 import { summed } from '#src/network/ingress/process/metric-sums.ts';
 
-test('a full log is moved by one process, and the others go on in the new one', (t) => {
+test('one process rotates a full access log, and the other processes continue in the new file', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-log-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'access.log');
@@ -19,7 +19,7 @@ test('a full log is moved by one process, and the others go on in the new one', 
   turn('a');
   second.check();
   first.check();
-  // Until it looks again, the second one writes to the old file: no line is lost.
+  // Until its next check, the second process writes to the old file, so no line is lost.
   turn('b');
   second.check();
   turn('c');
@@ -44,7 +44,7 @@ const page = (requests: string[], connections: number): string =>
     '',
   ].join('\n');
 
-test('each series is the sum of those of all workers; of one that has died only counters stay', (t) => {
+test('each metric series is summed over all workers, and a dead worker contributes only its counters', (t) => {
   const one = page(['requests{a="1 2"} 3'], 5);
   const other = page(['requests{a="1 2"} 4', 'requests{a="b"} 1'], 6);
   t.is(summed([one, '', other]), page(['requests{a="1 2"} 7', 'requests{a="b"} 1'], 11));

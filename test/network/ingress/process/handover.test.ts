@@ -1,4 +1,7 @@
-/** Real proxy processes across a restart of their node: the old one serves on, and the new one takes its listening sockets. */
+/**
+ * Tests of real proxy processes across a node restart: the old proxy keeps serving, and the new one takes over its
+ * listening sockets.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
@@ -22,14 +25,17 @@ let hosts = 0;
 function machine(t: ExecutionContext) {
   t.timeout(120_000);
   hosts += 1;
-  // An address that no other test has, so that its ports are free.
+  // Use an address that no other test uses, so that its ports are free.
   const host = `127.${1 + (process.pid % 250)}.${1 + ((process.pid >> 8) % 250)}.${20 + hosts}`;
   const directory = mkdtempSync(join(tmpdir(), 'kt-handover-'));
   const handoverPath = join(directory, PROXY_FOLDER, HANDOVER_SOCKET);
   mkdirSync(join(directory, PROXY_FOLDER));
   t.teardown(() => rmSync(directory, { recursive: true }));
 
-  /** A proxy whose Pod answers with `name`. `nodeExits` leaves it alone. */
+  /**
+   * Starts a proxy whose Pod responds with `name`. `nodeExits` simulates the node's exit, which leaves the proxy
+   * running.
+   */
   async function startProxy(
     name: string,
     { workers = 1, hasGateway = false, answer = (response: ServerResponse): unknown => response.end(name) } = {},
@@ -60,7 +66,7 @@ function machine(t: ExecutionContext) {
     return { port: await listening.promise, nodeExits: () => proxy.end() };
   }
 
-  /** The body of the answer, or the code of the error. */
+  /** Sends a request and returns the response body or the error code. */
   const fetchFrom = (port: number, agent = new Agent()): Promise<string> =>
     new Promise((resolve) => {
       get({ host, port, agent }, (response) => {
@@ -71,7 +77,7 @@ function machine(t: ExecutionContext) {
   return { directory, host, startProxy, fetchFrom };
 }
 
-test('no request fails while a new proxy takes the ports of one whose node has exited', async (t) => {
+test('no request fails while a new proxy takes over the ports of a proxy whose node has exited', async (t) => {
   const { startProxy, fetchFrom } = machine(t);
   const old = await startProxy('old', { workers: 2, hasGateway: true });
   old.nodeExits();
@@ -92,7 +98,7 @@ test('no request fails while a new proxy takes the ports of one whose node has e
   t.deepEqual([...answers], ['old', 'new']);
 });
 
-test('a port that the new table does not have is closed by the handover', async (t) => {
+test('a proxy handover closes a port that the new routing table does not have', async (t) => {
   const { startProxy, fetchFrom } = machine(t);
   (await startProxy('old', { hasGateway: true })).nodeExits();
   await startProxy('new');
@@ -100,7 +106,7 @@ test('a port that the new table does not have is closed by the handover', async 
 });
 
 needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
-  'a dismissed proxy has exited when the dismissal returns, so it writes no more files',
+  'dismissing a proxy returns only after its process has exited, so that it writes no more files',
   async (t) => {
     const { directory, startProxy, host } = machine(t);
     const { port, nodeExits } = await startProxy('old');
@@ -134,7 +140,7 @@ test('a dismissed proxy finishes the request that is under way, and does not wai
   await dismissed;
 });
 
-/** As a node of an earlier release does. */
+/** Locks the data directory from another process, as a node of an earlier release does. */
 async function lockAsOther(directory: string, t: ExecutionContext): Promise<void> {
   await announceSuccessor(directory);
   const lock = JSON.stringify(import.meta.resolve('#src/drivers/disk/lock.ts'));

@@ -1,4 +1,7 @@
-/** HTTP/2 from clients and to Pods: many requests on one session, trailers, streams in both directions, resets; and gRPC. */
+/**
+ * Tests of HTTP/2 and gRPC from clients and to Pods: many requests on one session, trailers, bidirectional streams and
+ * resets.
+ */
 import { once } from 'node:events';
 import {
   connect,
@@ -32,7 +35,7 @@ import {
 
 type Answer = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
-/** A Pod that speaks HTTP/2; with a certificate, only over TLS. */
+/** Starts a Pod stand-in that speaks HTTP/2, and only over TLS if a certificate is given. */
 async function podHttp2(t: ExecutionContext, answer: Answer, certificate?: Signed) {
   const sessions = new Set<ServerHttp2Session>();
   const secure = certificate && { cert: certificate.certificatePem, key: certificate.keyPem };
@@ -51,7 +54,7 @@ async function podHttp2(t: ExecutionContext, answer: Answer, certificate?: Signe
   return { port: (server.address() as AddressInfo).port, sessions };
 }
 
-/** Shows what it got, as gRPC does it: all of the body, then a status behind it. */
+/** Echoes the request in the style of gRPC: the whole body first, then a status in the trailers. */
 const call: Answer = (stream, headers) => {
   stream.respond(
     { ':status': 200, 'content-type': 'application/grpc', 'x-te': headers.te ?? '', 'x-path': headers[':path'] ?? '' },
@@ -72,7 +75,7 @@ interface Whole {
   headers: IncomingHttpHeaders & { ':status'?: number };
   body: string;
   trailers: IncomingHttpHeaders;
-  /** Whether the head was all that came. */
+  /** Whether the response consisted only of headers. */
   isBare: boolean;
 }
 
@@ -93,7 +96,7 @@ async function lab(t: ExecutionContext, pool: Pool, handling: Handling = {}) {
 
 const GRPC = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
 
-test('a call of gRPC passes with its trailers, and streams go both ways at once', async (t) => {
+test('the proxy passes a gRPC call with its trailers, streaming in both directions at once', async (t) => {
   const { port, sessions } = await podHttp2(t, call);
   const { session } = await lab(t, poolOf([port], { protocol: 'h2c' }), { isGrpc: true });
   const stream = session.request({ ...GRPC, ':path': '/shop.Cart/Watch' });
@@ -119,7 +122,7 @@ test('a call of gRPC passes with its trailers, and streams go both ways at once'
   t.is(sessions.size, 1);
 });
 
-test('a client of HTTP/1.1 reaches a Pod that speaks HTTP/2', async (t) => {
+test('the proxy connects an HTTP/1.1 client to a Pod that speaks HTTP/2', async (t) => {
   const { port } = await podHttp2(t, (stream, headers) => {
     stream.respond({ ':status': 200, 'set-cookie': ['a=1', 'b=2'] });
     stream.end(JSON.stringify({ url: headers[':path'], headers }));
@@ -131,7 +134,7 @@ test('a client of HTTP/1.1 reaches a Pod that speaks HTTP/2', async (t) => {
   t.regex(answer, /set-cookie: a=1\r\nset-cookie: b=2\r\n/);
 });
 
-test('a large body passes whole in both directions, though each side reads slowly', async (t) => {
+test('the proxy passes a large HTTP/2 body intact in both directions when both sides read slowly', async (t) => {
   const { port } = await podHttp2(t, (stream) => {
     stream.respond({ ':status': 200 });
     stream.pipe(stream);
@@ -153,14 +156,14 @@ const REFUSED: [title: string, pool: Pool, want: string][] = [
   ['no Pod is UNAVAILABLE', poolOf([], { protocol: 'h2c' }), '14'],
 ];
 for (const [title, pool, want] of REFUSED)
-  test(`a refusal that gRPC understands: ${title}`, async (t) => {
+  test(`the proxy reports an error as a gRPC status: ${title}`, async (t) => {
     const { session } = await lab(t, pool, { isGrpc: true });
     const { headers, isBare } = await wholeOf(session.request({ ...GRPC, ':path': '/' }, { endStream: true }));
     t.like(headers, { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': want });
     t.true(isBare);
   });
 
-test('a refusal that gRPC understands: no route is UNIMPLEMENTED, and a slow Pod DEADLINE_EXCEEDED', async (t) => {
+test('the proxy reports a missing route as gRPC UNIMPLEMENTED and a slow Pod as DEADLINE_EXCEEDED', async (t) => {
   const { port } = await podHttp2(t, () => undefined);
   const { use, http } = await proxyLab(t);
   const handling = { isGrpc: true, requestTimeoutMs: 50 };
@@ -171,7 +174,7 @@ test('a refusal that gRPC understands: no route is UNIMPLEMENTED, and a slow Pod
   t.deepEqual([await statusOf('/b'), await statusOf('/a')], ['12', '4']);
 });
 
-test('a request that a Pod refuses unseen goes to another one; one that it resets does not', async (t) => {
+test('the proxy retries on another Pod after REFUSED_STREAM, but not after other HTTP/2 resets', async (t) => {
   let reset = 0;
   const [refusing, resetting, good] = await Promise.all([
     podHttp2(t, (stream) => stream.resume().on('end', () => stream.close(constants.NGHTTP2_REFUSED_STREAM))),
@@ -195,7 +198,7 @@ test('a request that a Pod refuses unseen goes to another one; one that it reset
   t.is(reset, 1);
 });
 
-test('after GOAWAY requests under way end, and new ones have a new session', async (t) => {
+test("after a Pod's GOAWAY, requests in flight complete and new requests use a new session", async (t) => {
   const held: ServerHttp2Stream[] = [];
   const { port, sessions } = await podHttp2(t, (stream, headers) => {
     stream.respond({ ':status': 200 });
@@ -208,7 +211,7 @@ test('after GOAWAY requests under way end, and new ones have a new session', asy
   for (const one of sessions) one.close();
   const ask = async (): Promise<string> => (await wholeOf(session.request({ ':path': '/' }))).body;
   t.is(await ask(), 'quick');
-  // The notice may come after that request has begun; then the next one sees it.
+  // The GOAWAY may arrive after that request has started; then the next request sees it.
   t.is(await ask(), 'quick');
   held[0]?.end('at last');
   let body = '';
@@ -217,12 +220,12 @@ test('after GOAWAY requests under way end, and new ones have a new session', asy
   t.is(sessions.size, 2);
 });
 
-test('a Pod that says goodbye under requests loses none that it has not begun', async (t) => {
+test("requests that a Pod's GOAWAY marks as unprocessed are retried and not lost", async (t) => {
   let count = 0;
   const { port } = await podHttp2(t, (stream) => {
     stream.resume().on('end', () => {
       count += 1;
-      // The last request that it serves is the one before.
+      // The GOAWAY names the previous stream as the last one that the Pod processes.
       if (count === 3) stream.session?.goaway(constants.NGHTTP2_NO_ERROR, (stream.id ?? 0) - 2);
       else if (!stream.destroyed) {
         stream.respond({ ':status': 200 });
@@ -239,7 +242,7 @@ test('a Pod that says goodbye under requests loses none that it has not begun', 
   t.is(count, 6);
 });
 
-test('a client may leave many answers early, but not ask and reset without end', async (t) => {
+test('an HTTP/2 client may cancel many started responses, but endless rapid resets close its session', async (t) => {
   const { port } = await podHttp2(t, (stream, headers) => {
     if (headers[':path'] === '/') stream.respond({ ':status': 200 });
   });
@@ -259,7 +262,7 @@ test('a client may leave many answers early, but not ask and reset without end',
   t.is((await left)[0], constants.NGHTTP2_NO_ERROR);
 });
 
-test('a client that gives up its request is not worked for any longer', async (t) => {
+test('when an HTTP/2 client cancels its request, the proxy cancels the stream to the Pod', async (t) => {
   const { promise, resolve } = Promise.withResolvers<number>();
   const { port } = await podHttp2(t, (stream) => {
     stream.respond({ ':status': 200 });
@@ -296,7 +299,7 @@ const TRUSTED: [title: string, trust: (own: Signed, other: Signed) => Trust | un
   ['an authority that cannot be read', () => ({ serverName: 'pod.example', authoritiesPem: 'nonsense' }), '502'],
 ];
 for (const [title, trustOf, want] of TRUSTED)
-  test(`a Pod's certificate, ${title}: ${want}`, async (t) => {
+  test(`the proxy verifies a Pod's certificate, ${title}: status ${want}`, async (t) => {
     const [own, other] = await Promise.all([signed('pod.example', 'alt.example'), signed('pod.example')]);
     const { port } = await podHttp2(t, (stream) => stream.respond({ ':status': 200 }, { endStream: true }), own);
     const trust = trustOf(own, other);
@@ -310,12 +313,12 @@ const BAD: [title: string, headers: Record<string, string>][] = [
   ['a broken escape', { ':path': '/a%zz' }],
 ];
 for (const [title, headers] of BAD)
-  test(`refused over HTTP/2: ${title}`, async (t) => {
+  test(`the proxy rejects an HTTP/2 request with status 400: ${title}`, async (t) => {
     const { session } = await lab(t, poolOf([await pod(t, echo)]));
     t.is((await wholeOf(session.request(headers))).headers[':status'], 400);
   });
 
-test('a body over HTTP/2 that is not as long as promised does not reach a Pod as a whole one', async (t) => {
+test('an HTTP/2 body that does not match its Content-Length never reaches the Pod as a complete request', async (t) => {
   const bodies: string[] = [];
   const port = await pod(t, (request, response) => {
     request.on('end', () => bodies.push('whole'));
@@ -326,7 +329,7 @@ test('a body over HTTP/2 that is not as long as promised does not reach a Pod as
   const { http } = await lab(t, poolOf([port]));
   for (const body of ['too long', 'x']) {
     const session = await client(t, http);
-    session.on('error', () => undefined); // Node ends the whole session.
+    session.on('error', () => undefined); // Node.js closes the whole session on this error.
     const stream = session.request({ ':method': 'POST', ':path': '/', 'content-length': '3' });
     stream.on('error', () => undefined);
     stream.end(body);
@@ -336,7 +339,7 @@ test('a body over HTTP/2 that is not as long as promised does not reach a Pod as
   t.deepEqual(bodies, []);
 });
 
-test('an answer that its Pod breaks off is no whole one for the client', async (t) => {
+test('a response that the Pod aborts never looks complete to the client', async (t) => {
   const answer = 'HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n4\r\nhalf\r\n';
   const pods: [string, Pool][] = [
     ['HTTP/1.1', poolOf([await rawPod(t, (socket) => socket.once('data', () => socket.end(answer)))])],
@@ -370,7 +373,7 @@ test('an answer that its Pod breaks off is no whole one for the client', async (
   }
 });
 
-test('a Pod that is gone, with HTTP/2: 502', async (t) => {
+test('the proxy responds with 502 when an HTTP/2 Pod is unreachable', async (t) => {
   const { http } = await lab(t, poolOf([await freePort()], { protocol: 'h2c' }));
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 502 /);
 });

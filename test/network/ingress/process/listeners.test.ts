@@ -1,4 +1,7 @@
-/** Listeners of Gateways: their ports come and go, and each request belongs to the one with the most exact host. */
+/**
+ * Tests of Gateway listeners in the proxy: their ports open and close with the table, and each request goes to the
+ * listener with the most specific host.
+ */
 import { once } from 'node:events';
 import { connect as connectHttp2, type IncomingHttpHeaders } from 'node:http2';
 import type { ServerResponse } from 'node:http';
@@ -24,7 +27,7 @@ import {
   signed,
 } from '#test/support/ingress-proxy.ts';
 
-test('a listener has a port of its own while the table has it, and connections outlive it', async (t) => {
+test("a listener's port is open while the routing table has it, and existing connections outlive the listener", async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
   const pools = { pods: poolOf([await pod(t, echo)]) };
@@ -35,7 +38,7 @@ test('a listener has a port of its own while the table has it, and connections o
   const socket = connect(port, HOST);
   socket.write('POST / HTTP/1.1\r\nHost: x.example\r\nContent-Length: 4\r\n\r\nab');
   await once(socket, 'connect');
-  // The request has reached its Pod when this one, which came later, is answered.
+  // Once this later request has been answered, the earlier request has reached its Pod.
   await say(port, get('/'));
   await use({ pools });
   const refused = connect(port, HOST);
@@ -47,7 +50,7 @@ test('a listener has a port of its own while the table has it, and connections o
   t.regex(all, /^HTTP\/1\.1 200 [^]*"body":"abcd"/);
 });
 
-test('a port that another program has is told with the reason, and opened when it is free', async (t) => {
+test('a listener port that another program uses is reported with the reason, and opened once it is free', async (t) => {
   const { use, heard, told } = await proxyLab(t);
   const other = createServer().listen(0, HOST);
   await once(other, 'listening');
@@ -74,7 +77,7 @@ const ISOLATED: [host: string, path: string, want: string][] = [
   ['other.test:8080', '/all', '200'],
   ['a.b.example', '/all', '404'],
 ];
-test('the listener with the most exact host takes a request, and only its routes count', async (t) => {
+test("a request goes to the listener with the most specific host, and only that listener's routes apply", async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
   const hosts = { 'a.b.example': '/exact', '*.b.example': '/two', '*.example': '/one', '': '/all' };
@@ -89,7 +92,7 @@ test('the listener with the most exact host takes a request, and only its routes
     t.is((await say(port, getFrom(host, path))).slice(9, 12), want, `${host}${path}`);
 });
 
-test('a port of Ingresses carries listeners, too: the more exact host decides, then the Ingress', async (t) => {
+test('on a port shared by Ingresses and Gateway listeners, the more specific host wins, and Ingresses win ties', async (t) => {
   const { http, use } = await proxyLab(t);
   const answering = async (text: string) => poolOf([await pod(t, (_, response) => response.end(text))]);
   await use({
@@ -109,7 +112,7 @@ test('a port of Ingresses carries listeners, too: the more exact host decides, t
   t.is(await ask('other.test', '/'), 'gateway');
 });
 
-test('an authority finds its challenge at the port of any Gateway, whatever the listeners there are for', async (t) => {
+test('an ACME challenge is served on the port of any Gateway, whatever the hosts of its listeners', async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
   const value = '/.well-known/acme-challenge/token';
@@ -124,7 +127,7 @@ test('an authority finds its challenge at the port of any Gateway, whatever the 
     ],
   });
   t.regex(await say(port, getFrom('shop.example', value)), /^HTTP\/1\.1 200 [^]*\r\n\r\ntoken\.thumbprint\n$/);
-  // What Ingresses serve stays at their own ports, and so do challenges for other hosts.
+  // Ingress routes are served only on the Ingress ports, and so are challenges for other hosts.
   t.regex(await say(port, getFrom('shop.example', `${value}2`)), /^HTTP\/1\.1 404 /);
   t.is(seen(await say(port, getFrom('www.example', value))).url, value);
 });
@@ -137,7 +140,7 @@ async function commonName(port: number, servername?: string): Promise<string> {
   return String(CN);
 }
 
-test('certificates belong to listeners; an HTTP/2 request for the host of another listener is misdirected', async (t) => {
+test("each listener presents its own certificate, and an HTTP/2 request for another listener's host gets status 421", async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
   const shop = 'default/gateway/shop.example';
@@ -168,7 +171,7 @@ test('certificates belong to listeners; an HTTP/2 request for the host of anothe
   t.deepEqual(await Promise.all(['y.example', 'shop.example', 'other.test'].map(ask)), [200, 421, 404]);
 });
 
-test('of several certificates of a listener a client is shown the one that holds the name, else the first', async (t) => {
+test('a listener with several certificates presents the one that matches the server name, or else the first', async (t) => {
   const { use } = await proxyLab(t);
   const port = await freePort();
   const listener = 'default/gateway/all';
@@ -177,7 +180,7 @@ test('of several certificates of a listener a client is shown the one that holds
   );
   await use({
     listeners: [listenerOf(port, '', { protocol: 'https' })],
-    // As the table has them: each for the host of the listener.
+    // As in the real table, each certificate is registered for the listener's host.
     certificates: made.map((one, i) => ({ ...one, listener, secret: `default/${i}`, names: [''] })),
   });
   const names = [
@@ -195,7 +198,7 @@ test('of several certificates of a listener a client is shown the one that holds
   ]);
 });
 
-test('TLS for a listener that leaves it closed reaches the Pod as it is; others of its port are opened', async (t) => {
+test('a TLS passthrough listener forwards the connection unchanged, while other listeners on its port terminate TLS', async (t) => {
   const { use, logged } = await proxyLab(t);
   const port = await freePort();
   const { certificatePem: cert, keyPem: key } = await signed('pod.example');
@@ -242,7 +245,7 @@ test('TLS for a listener that leaves it closed reaches the Pod as it is; others 
   socket.destroy();
 });
 
-test('where nothing opens TLS, a name without a listener gets no certificate: its connection is closed', async (t) => {
+test('on a port with only passthrough listeners, a connection for an unknown server name is closed without a certificate', async (t) => {
   const { use, logged } = await proxyLab(t);
   const port = await freePort();
   await use({
@@ -257,7 +260,7 @@ test('where nothing opens TLS, a name without a listener gets no certificate: it
   t.is((await logged(/"CONNECT other\.example:\d+ TLS" 404 .*"no route is for this name"$/gm, 1)).length, 1);
 });
 
-test('a proxy that ends frees its ports at once, and finishes what is under way', async (t) => {
+test('a stopping proxy frees its ports at once and completes the requests in flight', async (t) => {
   const first = await proxyLab(t);
   const asked = Promise.withResolvers<ServerResponse>();
   const pools = { pods: poolOf([await pod(t, (_, response) => asked.resolve(response))]) };

@@ -1,4 +1,4 @@
-/** The ports on 127.0.0.1 that the proxies of a local cluster share. */
+/** Tests of the ports on 127.0.0.1 that the proxies of a local cluster share. */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -8,7 +8,7 @@ import type { Ports } from '#src/network/ingress/process/listen.ts';
 import { type LocalhostRelay, relayFromLocalhost } from '#src/network/ingress/process/localhost-relay.ts';
 import { freePort, HOST, rawPod } from '#test/support/ingress-proxy.ts';
 
-/** A relay to a stand-in for the proxy of a node, which answers with its name. */
+/** Starts a relay to a fake node proxy that responds with the node's name. */
 async function relayOf(t: ExecutionContext, node: string, from: Ports): Promise<LocalhostRelay> {
   const http = await rawPod(t, (socket) => socket.end(`${node} http`));
   const https = await rawPod(t, (socket) => socket.end(`${node} https`));
@@ -19,7 +19,7 @@ async function relayOf(t: ExecutionContext, node: string, from: Ports): Promise<
 
 const ask = (port: number): Promise<string> => text(connect(port, HOST).end('hello'));
 
-test('the ports answer while any node relays them', async (t) => {
+test('the localhost ports keep working as long as any node relays them', async (t) => {
   const ports = { http: await freePort(), https: await freePort() };
   const first = await relayOf(t, 'n1', ports);
   await relayOf(t, 'n2', ports);
@@ -27,7 +27,7 @@ test('the ports answer while any node relays them', async (t) => {
   t.deepEqual([await ask(ports.http), await ask(ports.https)], ['n2 http', 'n2 https']);
 });
 
-test('a port that another program has is opened once it is free', async (t) => {
+test('the localhost relay opens a port that another program was using once it is free', async (t) => {
   const ports = { http: await freePort(), https: await freePort() };
   const other = createServer().listen(ports.http, HOST);
   await once(other, 'listening');
@@ -38,6 +38,6 @@ test('a port that another program has is opened once it is free', async (t) => {
   t.is(await ask(ports.http), 'n1 http');
 });
 
-test('the ports follow from the shared port of the API, and nodes without one have none', (t) => {
+test('localIngressPorts derives the ports from the shared API port, and returns none without a usable one', (t) => {
   t.deepEqual([6443, 0, 64_000].map(localIngressPorts), [{ http: 8880, https: 8881 }, undefined, undefined]);
 });

@@ -1,4 +1,7 @@
-/** A balancer in front says who the client is, by the PROXY protocol or in fields of its requests; nobody else can. */
+/**
+ * Tests that a trusted load balancer can pass on the client's address, by the PROXY protocol or in request headers, and
+ * that nobody else can.
+ */
 import { once } from 'node:events';
 import { request as requestPlainly } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
@@ -70,7 +73,8 @@ const BROKEN: [title: string, text: string][] = [
 for (const [title, text] of BROKEN)
   test(`refused: ${title}`, (t) => t.is(readProxied(Buffer.from(text, 'latin1')), 'broken'));
 
-test('what is no such header is left to HTTP', (t) => t.is(readProxied(Buffer.from('PUT /')), 'none'));
+test('readProxied leaves input that is not a PROXY protocol header to the HTTP parser', (t) =>
+  t.is(readProxied(Buffer.from('PUT /')), 'none'));
 
 async function behindBalancer(t: ExecutionContext, settings: ProxySettings, given: Partial<Table> = {}) {
   const proxy = createIngressProxy(
@@ -91,7 +95,7 @@ async function behindBalancer(t: ExecutionContext, settings: ProxySettings, give
 
 const HEADER = 'PROXY TCP4 192.0.2.1 203.0.113.5 50000 8443\r\n';
 
-test('Pods learn the address that a balancer tells, with and without TLS', async (t) => {
+test("Pods receive the client address from a trusted balancer's PROXY protocol header, with and without TLS", async (t) => {
   const { http, https } = await behindBalancer(t, { proxyProtocolFrom: ['127.0.0.0/8'] });
   const told = { 'x-real-ip': '192.0.2.1', 'x-forwarded-for': '192.0.2.1', 'x-forwarded-port': '8443' };
   t.like(seen(await say(http, HEADER + get('/'))).headers, told);
@@ -107,7 +111,7 @@ test('Pods learn the address that a balancer tells, with and without TLS', async
   t.like(seen(all).headers, { ...told, 'x-forwarded-proto': 'https' });
 });
 
-test('from other addresses such a header is no request', async (t) => {
+test('a PROXY protocol header from an untrusted address is rejected with status 400', async (t) => {
   const { http, use } = await proxyLab(t);
   await use({ pools: { pods: poolOf([await pod(t, echo)]) }, routes: [routeOf('/', 'pods')] });
   t.regex(await say(http, HEADER + get('/')), /^HTTP\/1\.1 400 /);
@@ -134,7 +138,7 @@ const FORWARDED: [title: string, fields: string[], want: Record<string, string>]
   ],
   ['a host that is none', ['X-Forwarded-Host: a/b'], { 'x-forwarded-host': 'x.example' }],
 ];
-test('Pods learn what a trusted balancer tells of its clients: of each request, also at the port of a Gateway', async (t) => {
+test("Pods receive a trusted balancer's X-Forwarded headers for each request, including on a Gateway's port", async (t) => {
   const port = await freePort();
   const { http } = await behindBalancer(
     t,
@@ -157,7 +161,7 @@ test('Pods learn what a trusted balancer tells of its clients: of each request, 
   );
 });
 
-test('a Gateway that redirects to TLS does not do so for who has it: the listener for HTTPS answers', async (t) => {
+test("a request that a trusted balancer marks as HTTPS is served by the Gateway's HTTPS listener instead of being redirected", async (t) => {
   const plain = await freePort();
   const secure = await freePort();
   const redirectTo = { scheme: 'https', status: 301 };
@@ -192,7 +196,7 @@ const GUARDED: [title: string, handling: Handling, fields: string[], want: RegEx
   ['a cookie for TLS', { affinity: { cookie: 'C' } }, ['X-Forwarded-Proto: https'], /Set-Cookie: C=.*; Secure/],
 ];
 for (const [title, handling, fields, want] of GUARDED)
-  test(`behind a balancer that tells its clients: ${title}`, async (t) => {
+  test(`behind a trusted balancer that sends X-Forwarded headers: ${title}`, async (t) => {
     const routes = [routeOf('/', 'pods', { handling })];
     const { http } = await behindBalancer(t, { forwardedFrom: [`${HOST}/32`] }, { routes });
     t.regex(await say(http, get('/', ...fields)), want);
@@ -202,7 +206,7 @@ for (const [title, handling, fields, want] of GUARDED)
   });
 
 needs('Chromium', CHROMIUM !== undefined)(
-  'a browser behind a balancer that ends TLS: no endless redirect, one Pod for each Service, streams that end with it',
+  'behind a TLS-terminating balancer, a browser gets no redirect loop and one sticky Pod per Service, and its streams close with it',
   async (t) => {
     const handling: Handling = { httpsOnly: true, affinity: { cookie: 'C' } };
     const left = Promise.withResolvers<void>();
@@ -228,7 +232,7 @@ needs('Chromium', CHROMIUM !== undefined)(
         routes: [routeOf('/api', 'api', { handling }), routeOf('/', 'web', { handling })],
       },
     );
-    // The balancer: it opens TLS, and asks the proxy in clear text over HTTP/2 or HTTP/1.1, as its client asked.
+    // The balancer terminates TLS and forwards to the proxy in clear text, over HTTP/2 or HTTP/1.1 to match its client.
     const { certificatePem: cert, keyPem: key } = await signed('shop.example');
     const balancer = createSecureServer({ cert, key }, (request, response) => {
       const headers = { ...request.headers, 'x-forwarded-for': '192.0.2.7', 'x-forwarded-proto': 'https' };

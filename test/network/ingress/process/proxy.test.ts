@@ -1,4 +1,7 @@
-/** The proxy for traffic from outside, between real sockets: clients that write bytes, and small servers for Pods. */
+/**
+ * Tests of the ingress proxy over real sockets, with clients that write raw bytes and small servers that stand in for
+ * Pods.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
@@ -32,7 +35,7 @@ interface Lab {
   use: (routes: Routes, pods: readonly number[]) => Promise<void>;
 }
 
-/** Ingresses for any host, by path. */
+/** Starts a proxy whose routes match any host and are selected by path. */
 async function lab(t: ExecutionContext, certificates: Certificate[] = []): Promise<Lab> {
   const { http, https, use } = await proxyLab(t);
   return {
@@ -47,7 +50,7 @@ async function lab(t: ExecutionContext, certificates: Certificate[] = []): Promi
   };
 }
 
-test('a Pod is told who asks, whatever the client says of that', async (t) => {
+test("the proxy sends the real client address to the Pod and discards the client's own forwarding headers", async (t) => {
   const { http, use } = await lab(t);
   await use({ '/': {} }, [await pod(t, echo)]);
   const { url, headers } = seen(
@@ -58,7 +61,7 @@ test('a Pod is told who asks, whatever the client says of that', async (t) => {
   t.is(headers['x-original-url'], undefined);
 });
 
-test('requests of one connection are answered in their order, also when they come at once', async (t) => {
+test('pipelined requests on one connection are answered in order', async (t) => {
   const { http, use } = await lab(t);
   await use({ '/': {} }, [await pod(t, echo)]);
   const first = 'POST /1 HTTP/1.1\r\nHost: x.example\r\nContent-Length: 3\r\n\r\nabc';
@@ -75,7 +78,7 @@ test('requests of one connection are answered in their order, also when they com
   );
 });
 
-test('heads and bodies that come in pieces stay apart, however many clients send at once', async (t) => {
+test('heads and bodies that arrive in fragments from concurrent clients are not mixed up', async (t) => {
   const { http, use } = await lab(t);
   await use({ '/': {} }, [await pod(t, echo)]);
   const clients = await Promise.all(
@@ -89,7 +92,7 @@ test('heads and bodies that come in pieces stay apart, however many clients send
   );
   for (const client of clients) client.socket.on('data', (part: Buffer) => (client.answer += part.toString()));
   const ends = clients.map(({ socket }) => once(socket, 'end'));
-  // The pieces end in the first line, between two lines, and in the body.
+  // The fragments end inside the first line, between two lines, and inside the body.
   for (const [from, to] of [
     [0, 12],
     [12, 51],
@@ -119,7 +122,7 @@ const BROKEN: [title: string, text: string, want: RegExp][] = [
   ['too much', 'POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9999999\r\n\r\n', /^HTTP\/1\.1 413 /],
 ];
 for (const [title, text, want] of BROKEN)
-  test(`${title}: refused, and nothing more of that connection is taken`, async (t) => {
+  test(`the proxy rejects a request and reads nothing more from its connection: ${title}`, async (t) => {
     const { http, use } = await lab(t);
     await use({ '/': {} }, [await pod(t, echo)]);
     const answer = await say(http, text);
@@ -127,7 +130,7 @@ for (const [title, text, want] of BROKEN)
     t.is(answer.match(/HTTP\/1\.1/g)?.length, 1);
   });
 
-test('a Pod that refuses connections is passed over, and without any Pod the answer is 503', async (t) => {
+test('the proxy skips a Pod that refuses connections, and responds with 503 when there are no Pods', async (t) => {
   const { http, use } = await lab(t);
   const port = await freePort();
   await use({ '/': {} }, [port, await pod(t, echo)]);
@@ -144,7 +147,7 @@ test('a Pod that refuses connections is passed over, and without any Pod the ans
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 404 /);
 });
 
-test('a request that a Pod may have seen is not sent again, unless it has the same effect each time', async (t) => {
+test('a request that a Pod may have received is retried only if it is idempotent', async (t) => {
   const { http, use } = await lab(t);
   let asked = 0;
   const port = await rawPod(t, (socket) => {
@@ -152,7 +155,7 @@ test('a request that a Pod may have seen is not sent again, unless it has the sa
     socket.on('error', () => undefined);
     socket.on('data', () => {
       asked += 1;
-      // Each connection serves one request and is closed under the next.
+      // Each connection serves one request and is closed when the next one arrives.
       if (isFirst) socket.write('HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok');
       else socket.destroy();
       isFirst = false;
@@ -183,7 +186,7 @@ test('a request that a Pod may have seen is not sent again, unless it has the sa
   t.regex(await say(http, get('/')), /^HTTP\/1\.1 502 /);
 });
 
-test('an event stream arrives as it is sent, and a new table does not end it', async (t) => {
+test('the proxy forwards an event stream as it is sent, and a new routing table does not interrupt it', async (t) => {
   const { http, use } = await lab(t);
   let stream: ServerResponse | undefined;
   const port = await pod(t, (_, response) => {
@@ -217,7 +220,7 @@ const LEAVERS: [title: string, isSecure: boolean, protocol: 'h2' | 'http/1.1', m
 ];
 for (const [title, isSecure, protocol, method] of LEAVERS)
   for (const path of ['/silent', '/stream'])
-    test(`a Pod learns at once that its client has gone: ${title}, ${path}`, async (t) => {
+    test(`the proxy closes the Pod's request at once when the client disconnects: ${title}, ${path}`, async (t) => {
       const { http, https, use } = await lab(t, [await certificate('x.example', 'default/x')]);
       const asked = Promise.withResolvers<void>();
       const left = Promise.withResolvers<void>();
@@ -242,13 +245,13 @@ for (const [title, isSecure, protocol, method] of LEAVERS)
           `${method} ${path} HTTP/1.1\r\nHost: x.example\r\n${method === 'POST' ? 'Content-Length: 4\r\n\r\nbody' : '\r\n'}`,
         );
       await asked.promise;
-      // As when a browser is killed: nobody says goodbye in HTTP/2 or TLS.
+      // Drop the connection as a killed browser would, without an HTTP/2 or TLS shutdown.
       socket.destroy();
       await left.promise;
       t.pass();
     });
 
-test('what a Pod says before its answer reaches the client, and heads may have line feeds alone', async (t) => {
+test("the proxy forwards a Pod's 103 Early Hints, and accepts response heads with bare line feeds", async (t) => {
   const { http, use } = await lab(t);
   const link = 'Link: </a.css>; rel=preload\r\n';
   const port = await rawPod(t, (socket) => {
@@ -274,7 +277,7 @@ test('what a Pod says before its answer reaches the client, and heads may have l
   t.is(String((await once(stream, 'data'))[0]), 'ok');
 });
 
-test('a client of HTTP/2 that waits for leave to send its body gets it', async (t) => {
+test('an HTTP/2 client that sends Expect: 100-continue gets the interim response', async (t) => {
   const { http, use } = await lab(t);
   await use({ '/': {} }, [await pod(t, echo)]);
   const session = connectHttp2(`http://${HOST}:${http}`);
@@ -287,7 +290,7 @@ test('a client of HTTP/2 that waits for leave to send its body gets it', async (
   t.is(seen(all).body, 'body');
 });
 
-test('after an upgrade bytes go both ways', async (t) => {
+test('after a WebSocket upgrade, the proxy forwards bytes in both directions', async (t) => {
   const { http, use } = await lab(t);
   const port = await rawPod(t, (socket) => {
     socket.once('data', (head: Buffer) => {
@@ -308,7 +311,7 @@ test('after an upgrade bytes go both ways', async (t) => {
   t.regex(all, /^HTTP\/1\.1 101 [^]*hellogot more$/);
 });
 
-test('a large body passes whole, though the client reads slowly', async (t) => {
+test('the proxy passes a large response body intact to a client that reads slowly', async (t) => {
   const { http, use } = await lab(t);
   const size = 30 * 1024 * 1024;
   await use({ '/': {} }, [await pod(t, (_, response) => response.end(Buffer.alloc(size, 'x')))]);
@@ -387,7 +390,7 @@ const HANDLED: [title: string, handling: Handling, text: string, want: RegExp][]
     get('/'),
     /^HTTP\/1\.1 401 /,
   ],
-  // A line of `htpasswd`: user `a`, password `password`.
+  // An `htpasswd` line for the user `a` with the password `password`.
   [
     'auth-type',
     { basic: { realm: 'R', users: { a: '{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=' } } },
@@ -422,7 +425,7 @@ for (const [title, handling, text, want] of HANDLED)
     t.regex(await say(http, text), want);
   });
 
-test('a client with a cookie of ours comes back to its Pod', async (t) => {
+test("a client with the proxy's affinity cookie is routed to the same Pod again", async (t) => {
   const { http, use } = await lab(t);
   const ports = await Promise.all([1, 2, 3].map((n) => pod(t, (_, response) => response.end(`pod ${n}`))));
   await use({ '/': { affinity: { cookie: 'C', path: '/' } } }, ports);
@@ -431,7 +434,7 @@ test('a client with a cookie of ours comes back to its Pod', async (t) => {
   for (let i = 0; i < 5; i += 1) t.is((await say(http, get('/', `Cookie: ${cookie}`))).slice(-5), first.slice(-5));
 });
 
-test('Services of one host do not replace the cookies that lead to their Pods', async (t) => {
+test("Services on one host do not overwrite each other's affinity cookies", async (t) => {
   const { http, use } = await proxyLab(t);
   const named = async (name: string) =>
     poolOf(await Promise.all([1, 2, 3].map((n) => pod(t, (_, response) => response.end(`${name}${n}`)))));
@@ -460,7 +463,7 @@ test('Services of one host do not replace the cookies that lead to their Pods', 
   t.is(seenAt.size, 2);
 });
 
-test('a body without a stated length reaches its Pod with one, unless it is long or the Pod wants it at once', async (t) => {
+test('a chunked request body reaches the Pod with a Content-Length, unless it is large or the route streams bodies', async (t) => {
   const { http, use } = await lab(t);
   await use({ '/now': { isBodyStreamed: true }, '/': { bodyBytesMax: 0 } }, [await pod(t, echo)]);
   const send = async (path: string, body: string) => {
@@ -484,12 +487,12 @@ test('a body without a stated length reaches its Pod with one, unless it is long
   t.like(seen(all), { body: 'name=ann', headers: { 'content-length': '8' } });
 });
 
-test('a Pod that takes no connection is left out for a while, though another one then answers', async (t) => {
+test('a Pod that fails to accept a connection is skipped for a while, even though another Pod served the request', async (t) => {
   const { http, use } = await proxyLab(t);
   let asked = 0;
   const deaf = await rawPod(t, (socket) => {
     asked += 1;
-    socket.destroy(); // No TLS comes about.
+    socket.destroy(); // The connection closes before the TLS handshake completes.
   });
   const { certificatePem: cert, keyPem: key } = await signed('pod.example');
   const good = createSecureServer({ cert, key }, echo).listen(0, HOST);
@@ -503,7 +506,7 @@ test('a Pod that takes no connection is left out for a while, though another one
   t.is(asked, 1);
 });
 
-test('who comes too often is sent away', async (t) => {
+test('a client that exceeds the rate limit gets status 503', async (t) => {
   const { http, use } = await lab(t);
   await use({ '/': { limits: { perMinute: 1, burstMultiplier: 3, free: [] } } }, [await pod(t, echo)]);
   const answers = [];
@@ -511,7 +514,7 @@ test('who comes too often is sent away', async (t) => {
   t.deepEqual(answers, ['200', '200', '200', '503', '503']);
 });
 
-test('a program of the user decides who passes, and says who it is', async (t) => {
+test("an external auth service decides which requests pass, and its user header replaces the client's", async (t) => {
   const { http, use } = await proxyLab(t);
   const judge = await pod(t, (request, response) => {
     response.writeHead(request.headers.cookie === 'k=1' ? 200 : 401, { 'X-User': 'ann' }).end();
@@ -534,7 +537,7 @@ test('a program of the user decides who passes, and says who it is', async (t) =
   t.is(seen(await say(http, body)).body, 'hi');
 });
 
-test('auth-url does not lead to the machine itself, by address or by name', async (t) => {
+test("auth-url cannot target the proxy's own machine, by address or by name", async (t) => {
   const { http, use } = await lab(t);
   let asked = 0;
   const port = await pod(t, (_request, response) => {
@@ -551,7 +554,7 @@ test('auth-url does not lead to the machine itself, by address or by name', asyn
   t.is(asked, 0);
 });
 
-test('who decides about logins may be a Service, or a path of the same host, which the node need not find by DNS', async (t) => {
+test('auth-url may name a Service or a path on the same host, without the node resolving it by DNS', async (t) => {
   const { http, https, use, logged } = await proxyLab(t);
   const judge = await pod(t, (request, response) => {
     response.writeHead(request.headers.cookie === 'k=1' ? 200 : 401, { 'X-Host': request.headers.host }).end();
@@ -585,7 +588,7 @@ test('who decides about logins may be a Service, or a path of the same host, whi
   t.true(https > 0);
 });
 
-test('each name has its certificate, others a common one; HTTP/2 leads to the same Pods', async (t) => {
+test('each server name gets its own certificate and other names the fallback, and HTTP/2 reaches the same Pods', async (t) => {
   const certificates = [await certificate('x.example', 'default/x'), await certificate('fallback.invalid', '')];
   const { https, use } = await lab(t, certificates);
   await use({ '/': {} }, [await pod(t, echo)]);

@@ -1,4 +1,4 @@
-/** What is kept of each request: a line that tools read, and counters. */
+/** Tests of what the proxy records for each request: a machine-readable access log line, and counters. */
 import test from 'ava';
 import { lineOf, passedLineOf } from '#src/network/ingress/process/access-log.ts';
 import { field } from '#src/network/ingress/process/downstream.ts';
@@ -43,9 +43,9 @@ const LINES: [title: string, note: Note, want: string][] = [
     `192.0.2.1 - - [2026-01-02T03:04:05.067Z] "GET /a?b=_c HTTP/1.1" 200 5 "-" "-" x.example 1.234 - - f00 ${TRACE} "a _b_"\n`,
   ],
 ];
-for (const [title, note, want] of LINES) test(`a line of the log: ${title}`, (t) => t.is(lineOf(note, AT), want));
+for (const [title, note, want] of LINES) test(`access log line: ${title}`, (t) => t.is(lineOf(note, AT), want));
 
-test('a line of the log: a TLS connection that was forwarded unopened', (t) => {
+test('a TLS passthrough connection is logged as a CONNECT line', (t) => {
   const outcome = { status: 200, pool: 'web:443', endpoint: '10.0.0.1:443', bytesIn: 9, bytesOut: 5 };
   const connection = { address: '192.0.2.1', serverName: 'x.example', port: 443, durationMs: 60_001 };
   t.is(
@@ -59,7 +59,7 @@ for (const [name, value] of [
   ['X-B3-TraceId', TRACE],
   ['traceparent', 'nonsense'],
 ] as const)
-  test(`the trace in ${name}: ${value}`, (t) => {
+  test(`the access log line takes a valid trace id from the header ${name}: ${value}`, (t) => {
     t.is(
       lineOf(noteOf({ [name]: value }), AT)
         .trim()
@@ -69,7 +69,7 @@ for (const [name, value] of [
     );
   });
 
-test('counters have the names and labels of ingress-nginx', (t) => {
+test("the proxy's counters use the metric names and labels of ingress-nginx", (t) => {
   const tallies = createTallies();
   const route = routeOf('/', 'pods');
   const request = { route, pool: 'web:80', bytesOut: 5 };
@@ -93,7 +93,7 @@ test('counters have the names and labels of ingress-nginx', (t) => {
     t.true(lines.includes(`nginx_ingress_controller_${line}`), line);
 });
 
-test('after more than 1,000 Ingresses have come and gone, a new one has its own counters and the old ones have none', (t) => {
+test('after more than 1,000 Ingresses were created and deleted, a new one gets its own counters and the old ones are dropped', (t) => {
   const tallies = createTallies();
   const pools = new Map([['pods', poolOf([], { name: 'web:80' })]]);
   const named = (name: string): Route => routeOf('/', 'pods', { from: { kind: 'Ingress', namespace: 'shop', name } });
@@ -106,7 +106,7 @@ test('after more than 1,000 Ingresses have come and gone, a new one has its own 
     for (const route of [stays, preview]) visit(route);
     tallies.prune();
   }
-  // A request may end after its Ingress has gone.
+  // A request may finish after its Ingress was deleted.
   visit(named('preview-7'));
   t.deepEqual(tallies.text(0).match(/(?<=requests\{namespace="shop",).*/g), [
     'ingress="stays",service="web",method="GET",status="200"} 1101',

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { type Member, Roster } from '#src/network/ingress/process/roster.ts';
 
-test('a roster has what was added and not removed, also while all are visited', (t) => {
+test('a Roster contains exactly the members added and not removed, even when they are removed during iteration', (t) => {
   const roster = new Roster<Member & { name: string }>();
   const members = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ name, position: 0 }));
   const names = (): string => {

@@ -1,4 +1,7 @@
-/** A proxy of several processes, as a node starts it: they share ports, tables, limits, counters and the log. */
+/**
+ * Tests of a proxy with several worker processes, as a node starts it. The workers share ports, routing tables, limits,
+ * counters and the log.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -13,9 +16,9 @@ import type { Route } from '#src/network/ingress/route.ts';
 import { echo, get, listenerOf, pod, poolOf, routeOf, seen } from '#test/support/ingress-proxy.ts';
 
 const WORKERS = 3;
-/** An address that no other test has, so that its ports are free. */
+/** An address that no other test uses, so that its ports are free. */
 const HOST = `127.${1 + (process.pid % 250)}.${1 + ((process.pid >> 8) % 250)}.7`;
-/** The id of a request begins with a text that tells the workers apart. */
+/** The length of the request id prefix that identifies the worker. */
 const MARK_LETTERS = 20;
 
 async function say(port: number, text: string): Promise<string> {
@@ -70,7 +73,7 @@ const countOf = (message: FromProxy): number =>
       )
     : 0;
 
-test('workers share ports, tables, limits, counters and the log; a new table fails no request', async (t) => {
+test('proxy workers share ports, routing tables, limits, counters and the log, and a table update fails no request', async (t) => {
   t.timeout(120_000);
   const { send, until, logFile } = await start(t);
   send({ type: 'listen', host: HOST, logFile, workers: WORKERS });
@@ -108,7 +111,7 @@ test('workers share ports, tables, limits, counters and the log; a new table fai
   t.is(readFileSync(logFile, 'utf8').trim().split('\n').length, asked);
 });
 
-test('a port of a Gateway opens at all workers, and closes at all', async (t) => {
+test("a Gateway's port is opened and closed in all proxy workers", async (t) => {
   t.timeout(120_000);
   const { send, until, logFile } = await start(t);
   send({ type: 'listen', host: HOST, logFile, workers: 2 });
@@ -137,7 +140,7 @@ test('a port of a Gateway opens at all workers, and closes at all', async (t) =>
   t.pass();
 });
 
-test('the node hears at once that the first worker died, while another one still has a client', async (t) => {
+test('the node is notified at once when the first proxy worker dies, even while another worker still has a client', async (t) => {
   t.timeout(120_000);
   const died = Promise.withResolvers<string>();
   const { send, until, logFile } = await start(t, died.resolve);
@@ -145,7 +148,7 @@ test('the node hears at once that the first worker died, while another one still
   const http = await until((message) => (message.type === 'listening' ? message.http : undefined));
   const marks = new Set<string>();
   let heard = Promise.withResolvers<void>();
-  /** A Pod whose answers never end. */
+  /** A Pod whose responses never end. */
   const silent = await pod(t, (request, response) => {
     marks.add(String(request.headers['x-request-id']).slice(0, MARK_LETTERS));
     response.write('begun');
@@ -163,15 +166,18 @@ test('the node hears at once that the first worker died, while another one still
     clients.push(client);
     await next;
   }
-  // The first worker ends when it gets a table that it cannot read.
+  // The first worker exits when it receives a table that it cannot parse.
   send({ type: 'table' } as unknown as ToProxy);
   const why = await Promise.race([died.promise, delay(20_000, 'nothing was heard')]);
   t.not(why, 'nothing was heard');
 });
 
-test('a proxy that is to end finishes the request under way, and one that takes too long is killed', async (t) => {
+test('a stopping proxy completes the request in flight, and is killed if that takes too long', async (t) => {
   t.timeout(120_000);
-  /** A client with an answer that has begun, and the function that finishes the answer. */
+  /**
+   * Starts a proxy and a request. Returns the client, whose response has begun, and a function that finishes the
+   * response.
+   */
   const begin = async (endMsMax: number) => {
     const { send, until, logFile, end } = await start(t, undefined, endMsMax);
     send({ type: 'listen', host: HOST, logFile });
@@ -190,7 +196,7 @@ test('a proxy that is to end finishes the request under way, and one that takes 
   };
   const patient = await begin(60_000);
   patient.end();
-  // The port closes at once, so nothing more is taken.
+  // The port closes at once, so no new connections are accepted.
   while (!(await say(patient.http, get('/')).catch(() => 'closed')).startsWith('closed')) continue;
   patient.finish();
   t.regex(await patient.answer, /begun[^]*, done/);
@@ -199,7 +205,7 @@ test('a proxy that is to end finishes the request under way, and one that takes 
   t.notRegex(await hasty.answer, /done/);
 });
 
-test('a proxy that is told that a table follows answers nobody before it has that', async (t) => {
+test('a proxy started with isTableNext serves no request before it has received the routing table', async (t) => {
   const { send, until } = await start(t);
   const table = { pools: { pods: poolOf([await pod(t, echo)]) }, certificates: [], routes: [routeOf('/', 'pods')] };
   send({ type: 'listen', host: HOST, workers: 2, isTableNext: true });
