@@ -1,4 +1,4 @@
-/** Whole nodes in virtual time: servers, and an agent that runs Pods for them. */
+/** Tests of servers and an agent that runs Pods for them, as full nodes in virtual time. */
 import test from 'ava';
 import type { Identity, Keys } from '#src/cluster/identity.ts';
 import type { JoinAnswer } from '#src/cluster/join.ts';
@@ -52,7 +52,7 @@ class AgentStage extends Stage {
     );
   }
 
-  /** The server that the agent asks. */
+  /** The server that the agent is connected to. */
   get asked(): string | undefined {
     return (this.agent.process?.node.status() as { server?: string } | undefined)?.server;
   }
@@ -62,7 +62,7 @@ class AgentStage extends Stage {
   }
 }
 
-test('an agent runs Pods with their Secrets, is no member, and has no key of the cluster', async (t) => {
+test('an agent runs Pods with their Secrets, but is not a Raft member and does not get the cluster key', async (t) => {
   const stage = new AgentStage(11, 1);
   await stage.cluster.up();
   await stage.create('/api/v1/namespaces/default/secrets', secret('own'));
@@ -82,7 +82,7 @@ test('an agent runs Pods with their Secrets, is no member, and has no key of the
   t.regex(promoted.message, /a1 is an agent/);
 });
 
-test('an agent becomes a server with a token and the name of its directory; without that name it is another machine', async (t) => {
+test('an agent rejoins as a server with a token and its former identity, and gets a name conflict without that identity', async (t) => {
   const stage = new AgentStage(17, 1);
   await stage.cluster.up();
   await stage.until('a server that is asked', () => stage.asked !== undefined, 5000);
@@ -108,7 +108,7 @@ test('an agent becomes a server with a token and the name of its directory; with
   t.not(answer.keys.clusterKey, '');
 });
 
-test('an agent goes to another server when its own dies, and its Pods go on', async (t) => {
+test('an agent switches to another server when its server dies, and its Pods keep running', async (t) => {
   const stage = new AgentStage(12, 3);
   await stage.cluster.up();
   await stage.create(PODS, pod('web'));
@@ -124,7 +124,7 @@ test('an agent goes to another server when its own dies, and its Pods go on', as
   t.true(stage.running().includes(before ?? ''), 'the first container was not touched');
 });
 
-test('an agent leaves a server that is cut off from the others, and stays ready', async (t) => {
+test('an agent leaves a server that is partitioned from the other servers, and stays Ready', async (t) => {
   const stage = new AgentStage(15, 3);
   await stage.cluster.up();
   await stage.until('a server that is asked', () => stage.asked !== undefined, 5000);
@@ -139,13 +139,13 @@ test('an agent leaves a server that is cut off from the others, and stays ready'
   t.is(conditions.find(({ type }) => type === 'Ready')?.status, 'True');
 });
 
-test('an agent starts again while no server answers: its Pods run on, and what was deleted meanwhile ends later', async (t) => {
+test('an agent restarted without a reachable server keeps its Pods running, and removes deleted Pods once a server is back', async (t) => {
   const stage = new AgentStage(13, 1);
   await stage.cluster.up();
   await stage.create(PODS, pod('stays'));
   await stage.create(PODS, pod('goes'));
   await stage.untilRuns(2);
-  // What was read is on disk after some seconds.
+  // The agent writes its cached objects to disk after a few seconds.
   await stage.pass(15_000);
   stage.cluster.crash('a1', 'process');
   t.is((await stage.call('n1', 'DELETE', `${PODS}/goes?gracePeriodSeconds=0`)).status, 200);
@@ -155,7 +155,6 @@ test('an agent starts again while no server answers: its Pods run on, and what w
   await stage.pass(60_000);
   t.deepEqual(stage.running(), before, 'nothing is removed without proof');
   t.is(stage.agent.fatals.length, 0, stage.agent.fatals.join());
-  // A container that ends meanwhile starts again.
   stage.cluster.start('n1');
   await stage.until('only the Pod that is left', () => stage.running().length === 1, 60_000);
   t.true(before.includes(stage.running()[0] ?? ''));
@@ -166,7 +165,7 @@ test('an agent starts again while no server answers: its Pods run on, and what w
   t.true(ipAddresses.includes(stage.agent.host), 'a server that starts now is known at the address of the agent, too');
 });
 
-test('an agent is removed by an operator: not while it answers, and then its name is free', async (t) => {
+test('removing an agent is rejected while it responds, and frees its name once it is down', async (t) => {
   const stage = new AgentStage(14, 1);
   await stage.cluster.up();
   const refused = await stage.ask('n1', 'remove', 'a1');
@@ -179,7 +178,7 @@ test('an agent is removed by an operator: not while it answers, and then its nam
   t.deepEqual(stage.leader?.agents, []);
 });
 
-test('servers are known at the address of an agent that joins, and make one certificate for it', async (t) => {
+test("a server adds a joining agent's address to its serving certificate, with only one renewal", async (t) => {
   const stage = new AgentStage(16, 1);
   await stage.cluster.up();
   await stage.pass(30_000);
@@ -189,7 +188,7 @@ test('servers are known at the address of an agent that joins, and make one cert
   t.true(log.lines.filter(({ message }) => message === 'this node has new certificates').length <= 2);
 });
 
-test('the root of the links is replaced when agents know the next one, too: one that was off finds its servers', async (t) => {
+test('rotation of the peer CA waits for an agent that is down, and that agent reconnects afterwards', async (t) => {
   const stage = new AgentStage(17, 3);
   await stage.cluster.up();
   const peer = async (): Promise<CertificatesView['roots'][number]> =>
@@ -209,7 +208,7 @@ test('the root of the links is replaced when agents know the next one, too: one 
   await stage.untilRuns(1);
 });
 
-test('while no server has a leader, an agent stays with one', async (t) => {
+test('an agent does not keep switching servers while no server has a leader', async (t) => {
   const stage = new AgentStage(18, 3);
   await stage.cluster.up();
   for (const { name } of stage.cluster.nodes) stage.isolate(name);
@@ -222,7 +221,7 @@ test('while no server has a leader, an agent stays with one', async (t) => {
   t.is(told(), before);
 });
 
-test('an agent that is removed while it runs is refused, and its Pods run on', async (t) => {
+test('an agent that is force-removed while running is rejected by the servers, and its Pods keep running', async (t) => {
   const stage = new AgentStage(19, 1);
   await stage.cluster.up();
   await stage.create(PODS, pod('web'));

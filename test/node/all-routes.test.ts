@@ -1,6 +1,6 @@
 /**
- * Walks the tables of routes as four strangers. A new route is refused to all of them, or it is named here with the reason why it
- * is not.
+ * Requests every route in the route tables as four unauthorized users. A new route must reject all of them, or be
+ * listed here with the reason why it does not.
  */
 import test, { type ExecutionContext } from 'ava';
 import type { HttpClientIdentity } from '#src/base/ports/http.ts';
@@ -26,13 +26,13 @@ const STRANGERS: Record<string, HttpClientIdentity | false> = {
   'system:node:a9': { commonName: 'system:node:a9', organizations: ['system:nodes'] },
 };
 
-/** They give out nothing of the cluster, or check a secret of their own. */
+/** Routes open to everyone. They reveal nothing about the cluster, or check their own secret. */
 const OPEN = [
   ...['GET /cluster/v1/ca', 'POST /cluster/v1/join', 'POST /cluster/v1/reach', 'POST /cluster/v1/federation/admit'],
   ...['* /ui', '* /ui/*', 'POST /ui/login', 'POST /ui/session', 'POST /ui/logout'],
   ...['GET /ui/openid', 'GET /ui/openid/begin', 'GET /ui/openid/back'],
 ];
-/** They answer every user, from what that user may read. */
+/** Routes open to every authenticated user. They return only what that user may read. */
 const SIGNED_IN = [
   ...['GET /cluster/v1/why', '* /ui/clusters/*', '* /telemetry/v1/logs'],
   ...[
@@ -52,7 +52,7 @@ const SIGNED_IN = [
   ].map((name) => `GET /ui/api/${name}`),
 ];
 
-/** It stands in all that belongs to the namespace `shop`, and in no request. */
+/** A canary string that appears in everything in the namespace `shop`, and in no request. */
 const PRIVATE = 'c4nary';
 const QUERIES = [
   'namespace=shop&type=pod&name=web&pod=web&port=80&q=c4n&resource=configmaps&from=shop/web&to=shop/web',
@@ -140,7 +140,7 @@ async function walk(
   t.deepEqual(misread, [], 'what succeeds was allowed, and what is not authenticated was not');
 }
 
-test('no stranger gets anything of a namespace by any route of a server, and each request is in the audit log', async (t) => {
+test('no server route reveals data of a namespace to an unauthorized user, and every request is audited', async (t) => {
   const stage = new Stage({ seed: 5, nodes: 1 });
   const { cluster } = stage;
   cluster.node('n1').config.audit = { ...AUDIT_LOG_DEFAULTS, policy: POLICY };
@@ -189,7 +189,7 @@ test('no stranger gets anything of a namespace by any route of a server, and eac
 });
 
 for (const port of ['telemetry', 'kubelet'])
-  test(`no stranger gets past the routes of the ${port}, and each request is in the audit log`, async (t) => {
+  test(`the routes of the ${port} reject unauthorized users, and every request is audited`, async (t) => {
     const { registry, clock, log, admin, run } = await apiFixture();
     const rules = [{ apiGroups: ['*'], resources: ['*'], verbs: ['*'] }];
     const of = (resource: string) => ({ group: RBAC, version: 'v1', resource });

@@ -9,7 +9,7 @@ import { Stage } from '#test/cluster/stage.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained, settle } from '#test/support/virtual.ts';
 
-test('the Endpoints of the Service kubernetes name every API server, and tell which is gone', async (t) => {
+test('the Endpoints of the kubernetes Service list every API server, and reflect a server that is down', async (t) => {
   const stage = new Stage({ seed: 5, nodes: 3 });
   const { cluster } = stage;
   await cluster.up();
@@ -42,7 +42,7 @@ test('the Endpoints of the Service kubernetes name every API server, and tell wh
   t.is((await look()).metadata.resourceVersion, left.metadata.resourceVersion, 'what has not changed is not written');
 });
 
-test('a leader that is elected again while it looks does not look twice as often', async (t) => {
+test('a leader that is re-elected during an API endpoints reconcile does not start a second reconcile loop', async (t) => {
   const { clock, move } = byHand();
   const answers = Promise.withResolvers<never>();
   let looks = 0;

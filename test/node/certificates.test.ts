@@ -1,4 +1,7 @@
-/** The certificates of whole nodes in virtual time: they are renewed, their roots are replaced, and nobody is locked out. */
+/**
+ * Tests of certificates on full nodes in virtual time: they are renewed, their root CAs are rotated, and nobody is
+ * locked out.
+ */
 import test from 'ava';
 import type { AccessView } from '#src/cluster/access.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
@@ -22,7 +25,7 @@ async function certificatesOf(stage: Stage, node = 'n1'): Promise<CertificatesVi
   return body as CertificatesView;
 }
 
-test('nodes renew their certificates while they run, and no link breaks', async (t) => {
+test('running nodes renew their certificates in time without breaking a peer link', async (t) => {
   const stage = await shortLived(1, 3);
   await stage.pass(5000);
   const { term } = stage.leader!.replica;
@@ -45,7 +48,7 @@ test('nodes renew their certificates while they run, and no link breaks', async 
   );
 });
 
-/** Passes time until the API says so. */
+/** Advances virtual time until `holds` returns true. */
 async function until(stage: Stage, holds: () => Promise<boolean>, withinMs = 90_000): Promise<void> {
   for (let passedMs = 0; passedMs < withinMs; passedMs += 1000) {
     if (await holds()) return;
@@ -54,7 +57,7 @@ async function until(stage: Stage, holds: () => Promise<boolean>, withinMs = 90_
   throw new Error(`not within ${withinMs} ms: ${JSON.stringify(await certificatesOf(stage, 'n3'))}`);
 }
 
-test('after a year in which all nodes were off they start again, and a withdrawn kubeconfig opens none of them', async (t) => {
+test('a cluster that was off for a year starts again, and no node accepts a revoked kubeconfig', async (t) => {
   const stage = await shortLived(2, 3);
   await stage.pass(5000);
   for (const { name } of stage.cluster.nodes) stage.cluster.crash(name, 'power');
@@ -89,7 +92,7 @@ test('after a year in which all nodes were off they start again, and a withdrawn
   }
 });
 
-test('a kubeconfig for one namespace may do what its role says there, and nothing once it is withdrawn', async (t) => {
+test("a kubeconfig for one namespace has its Role's permissions there, and none once it is revoked", async (t) => {
   const stage = new Stage({ seed: 8, nodes: 1 });
   await stage.cluster.up();
   const boss = stage.cluster.client('operator');
@@ -131,7 +134,7 @@ test('a kubeconfig for one namespace may do what its role says there, and nothin
   t.is((await stage.call('n1', 'GET', '/api/v1/namespaces/team/configmaps/a')).status, 401);
 });
 
-test('nodes that were off when their trust roots ended find each other, and get new ones', async (t) => {
+test('nodes that were off when their root CAs expired reconnect and get new roots', async (t) => {
   const stage = await shortLived(4, 3);
   await stage.pass(3000);
   for (const { name } of stage.cluster.nodes) stage.cluster.crash(name, 'power');
@@ -139,7 +142,7 @@ test('nodes that were off when their trust roots ended find each other, and get 
   for (const { name } of stage.cluster.nodes) stage.cluster.start(name);
   await stage.until('led again', () => stage.leader !== undefined && stage.members === 'n1 n2 n3');
   await stage.pass(60_000);
-  // As the machine of a node does for the kubeconfig in its data directory.
+  // Issue an admin certificate, as a node does for the kubeconfig in its data directory.
   const { node } = stage.cluster.node('n2').process!;
   stage.credentials = await settle(stage.cluster.world, node.issueAdmin());
   const { roots } = await certificatesOf(stage, 'n3');
@@ -151,7 +154,7 @@ test('nodes that were off when their trust roots ended find each other, and get 
 
 const ROOTS = ['peer', 'client', 'serving', 'frontProxy', 'serviceAccount'];
 
-test('all roots are replaced while leaders die; kubeconfigs that depend on a former one are named before it ends', async (t) => {
+test('all root CAs are rotated while leaders die, and kubeconfigs that need an old root are listed before it is retired', async (t) => {
   const stage = new Stage({ seed: 3, nodes: 4, late: 1 });
   await stage.cluster.up();
   const survivor = 'n3';
@@ -174,7 +177,7 @@ test('all roots are replaced while leaders die; kubeconfigs that depend on a for
   const overlap = 'peer stable, client signing, serving signing, frontProxy stable, serviceAccount stable';
   await until(stage, async () => (await stateOf()) === overlap);
 
-  // The token in its settings names the former authority.
+  // The join token in n4's settings still names the old CA.
   stage.cluster.start('n4');
   await until(stage, async () => (await certificatesOf(stage, survivor)).nodes.some(({ node }) => node === 'n4'));
   const needs = /^kubeconfig [0-9a-f]{8} \(kubernetes-admin on n1\)$/;

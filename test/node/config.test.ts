@@ -1,4 +1,4 @@
-/** The settings of a node: what is wrong is refused by name before it can do harm. */
+/** Tests of a node's settings: an invalid setting is rejected by name before it can do harm. */
 import test from 'ava';
 import { parseNodeConfig } from '#src/node/config.ts';
 
@@ -185,7 +185,7 @@ for (const [title, settings, message] of refusals)
     t.throws(() => parseNodeConfig(settings), { code: 'CONFIG_INVALID', message });
   });
 
-test('a server may end with a slash, and a node may listen everywhere while it is dialled somewhere', (t) => {
+test('a join server URL may end with a slash, and a node may listen on 0.0.0.0 while advertising a specific address', (t) => {
   t.is(parseNodeConfig(join('https://192.0.2.1:6443/')).join?.server, 'https://192.0.2.1:6443');
   const everywhere = { ...base, peer: { host: '0.0.0.0', port: 7443, advertise: '192.0.2.1:7443' } };
   t.is(parseNodeConfig(everywhere).peer.advertise, '192.0.2.1:7443');

@@ -1,4 +1,4 @@
-/** Who drains a node hears of the data that no node in service has. */
+/** Tests that a user who drains a node is warned about data that no other schedulable node has. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { LOCAL_PATH, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
@@ -35,7 +35,7 @@ for (const [title, change, other, wanted] of CASES)
     t.regex(cordonWarnings('a', cluster).join(), wanted);
   });
 
-test('local-path volumes are named if they are bound or retained', (t) => {
+test("cordon warnings name the node's local-path volumes that are bound or retained", (t) => {
   const volume = (name: string, phase: string, policy: string): object => ({
     metadata: { name },
     status: { phase },

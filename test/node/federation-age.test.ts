@@ -1,4 +1,7 @@
-/** While a federation cannot decide, objects that run in several clusters say how old the state of the others is. */
+/**
+ * Tests that, while a federation has no majority, propagated objects report how old their information about other
+ * clusters is.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -12,7 +15,7 @@ import { clusters, createPolicy, createWeb, NAMESPACE } from '#test/federation/w
 const BINDINGS = { group: 'work.karmada.io', version: 'v1alpha2', resource: 'resourcebindings' };
 type Binding = KubeObject & { status?: { conditions?: { type: string; message?: string }[] } };
 
-test('without a majority a spread object says since when, and no more when there is one again', async (t) => {
+test('without a federation majority, a ResourceBinding gets a condition with the time it was lost, which is cleared afterwards', async (t) => {
   const c = await clusters(t, ['a', 'b']);
   const a = c.by['a']!;
   await createWeb(a, 2);

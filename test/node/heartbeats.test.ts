@@ -1,11 +1,14 @@
-/** Whole nodes in virtual time: a server that is overloaded or stands still makes no living node NotReady, and finds a dead one. */
+/**
+ * Tests, on full nodes in virtual time, that an overloaded or paused server marks no live node NotReady and still
+ * detects a dead one.
+ */
 import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
 import { Stage } from '#test/cluster/stage.ts';
 
 const GRACE_MS = 10_000;
 
-/** One server, so that no election gives the nodes a new grace time. */
+/** Starts a cluster with only one server, so that no election resets the nodes' grace period. */
 async function started(seed: number): Promise<Stage> {
   const stage = new Stage({ seed, nodes: 1, agents: 3 });
   for (const { config } of [...stage.cluster.nodes, ...stage.cluster.agents])
@@ -15,7 +18,7 @@ async function started(seed: number): Promise<Stage> {
   return stage;
 }
 
-/** The nodes that were marked at any time. */
+/** Returns the nodes that were ever marked NotReady. */
 async function marked(stage: Stage): Promise<(string | undefined)[]> {
   const { body } = await stage.call('n1', 'GET', '/api/v1/events?fieldSelector=reason=NodeNotReady');
   return (body as { items: Event[] }).items.map(({ involvedObject }) => involvedObject?.name);
@@ -48,7 +51,7 @@ test('a rollout that overloads the server makes only the dead node NotReady', as
   t.deepEqual(stage.cluster.violations, []);
 });
 
-test('a server that stands still for longer than the grace time makes no node NotReady', async (t) => {
+test('a server that is paused for longer than the grace period makes no node NotReady', async (t) => {
   const stage = await started(2);
   const { clock } = stage.cluster.node('n1').process!;
   clock.pause();

@@ -1,6 +1,7 @@
 /**
- * A member with a sound certificate that sends nonsense: another release, broken memory, taken over. Every method
- * of the peer links refuses it in clear words, no node ends, and the cluster works on.
+ * Tests with a member that has a valid certificate but sends nonsense, as one with another release, faulty memory or an
+ * intruder might. Every method of the peer links must reject it with a clear error, no node may crash, and the cluster
+ * must keep working.
  */
 import test from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
@@ -14,10 +15,10 @@ import { Stage } from '#test/cluster/stage.ts';
 const PEER_PORT = 7443;
 const ATTEMPTS_MAX = 20;
 const HUGE = 'x'.repeat(4 * 1024 * 1024);
-/** Longer than any right field. Each method gets the huge one once, whole. */
+/** A string longer than any valid field. `HUGE` is sent to each method only once, as the whole payload. */
 const LONG = 'x'.repeat(64 * 1024);
 
-/** Nothing that any method takes. */
+/** Payloads that no method accepts. */
 const NONSENSE: readonly unknown[] = [
   null,
   undefined,
@@ -39,7 +40,7 @@ const NONSENSE: readonly unknown[] = [
   new Map([['name', null]]),
 ];
 
-/** Right but for one field, which is missing, null, of another type or too long. */
+/** Returns variants of a valid payload in which one field is missing, null, of another type or too long. */
 function near(whole: Record<string, unknown>): unknown[] {
   return Object.keys(whole).flatMap((field) => {
     const { [field]: _gone, ...missing } = whole;
@@ -111,7 +112,10 @@ const MESSAGES: readonly [string, unknown[]][] = [
   ['replica.check', near({ type: 'report', index: 1, term: 1, hash: 'a' })],
 ];
 
-/** A cluster of three whose third member is ours: its certificate, its name, one start more. */
+/**
+ * Starts a cluster of three in which the test impersonates the third member, with its certificate, its name and a
+ * higher start count.
+ */
 async function withTraitor(): Promise<{ stage: Stage; traitor: Wire; at: (name: string) => Promise<void> }> {
   const stage = new Stage({ seed: 11, nodes: 3 });
   const { cluster } = stage;
@@ -159,11 +163,11 @@ function brief(value: unknown): string {
   return text.slice(0, 120);
 }
 
-test('whatever a member sends to any method of the peer links is refused in clear words, and no node ends', async (t) => {
+test("every peer method rejects a member's invalid messages with a clear error, and no node crashes", async (t) => {
   t.timeout(900_000);
   const { stage, traitor, at } = await withTraitor();
   const { cluster } = stage;
-  /** The fault with which it is refused. */
+  /** Asserts that a request is rejected with a suitable `Fault`. */
   const refusal = async (what: string, asked: Promise<unknown>): Promise<void> => {
     let outcome: unknown = 'nothing yet';
     asked.then(
@@ -173,7 +177,7 @@ test('whatever a member sends to any method of the peer links is refused in clea
     await stage.until(`${what} is answered`, () => outcome !== 'nothing yet');
     if (!isFault(outcome)) t.fail(`${what}: ${brief(outcome)}`);
     else {
-      // The codes with which the wire hides a mistake of ours.
+      // These codes would mean that the wire layer is masking an internal error.
       t.false(
         ['WIRE_HANDLER', 'WIRE_REFUSED', 'WIRE_TIMEOUT', 'WIRE_LOST'].includes(outcome.code),
         `${what}: ${outcome.message.slice(0, 200)}`,
@@ -183,7 +187,10 @@ test('whatever a member sends to any method of the peer links is refused in clea
   };
   const refused = (name: string): number =>
     cluster.node(name).process?.log.lines.filter(({ fields }) => fields['code'] === 'REPLICA_MESSAGE').length ?? -1;
-  /** The link is closed on it; both sides make a new one, and what is sent on the one that loses is lost. */
+  /**
+   * Asserts that a message makes the receiver close the link. Both sides then redial, and anything sent on the
+   * discarded link is lost.
+   */
   const closesOn = async (to: string, channel: string, message: unknown): Promise<void> => {
     const before = refused(to);
     for (let attempt = 0; attempt < ATTEMPTS_MAX && refused(to) === before; attempt += 1) {
@@ -194,11 +201,11 @@ test('whatever a member sends to any method of the peer links is refused in clea
     t.true(refused(to) > before, `${to} ${channel} ${brief(message)} is refused`);
   };
   for (const to of ['n1', 'n2']) {
-    // Every node refuses by the same code, before it matters who leads: what is near a right request goes to two.
+    // All nodes validate with the same code, before leadership matters, so only the almost valid requests are sent to
+    // both nodes.
     const nonsense = to === 'n1' ? NONSENSE : [];
     await at(to);
     for (const [method, payloads] of REQUESTS) {
-      // A bare text is a node's own address.
       for (const payload of [...nonsense, ...payloads])
         await refusal(`${to} ${method} ${brief(payload)}`, traitor.request(to, method, payload, { timeoutMs: 15_000 }));
     }

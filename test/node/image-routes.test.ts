@@ -1,4 +1,4 @@
-/** Who may use /cluster/v1/images, and the list behind it. */
+/** Tests of the permissions for /cluster/v1/images and for the list of loaded images behind it. */
 import test from 'ava';
 import { LOADED_IMAGES } from '#src/api/well-known.ts';
 import { readManifests } from '#src/host/manifests.ts';
@@ -11,7 +11,7 @@ import { apiFixture } from '#test/support/api-fixture.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 
-test('the image loader of a namespace may list, load and remove its images, and no others', async (t) => {
+test("the image-loader role in a namespace may list, load and remove only that namespace's images", async (t) => {
   const { admin, registry, clock, run } = await apiFixture();
   const role = (await readManifests()).find(({ metadata }) => metadata?.name === 'kontiki:image-loader');
   await run(admin.create(CLUSTER_ROLES, role ?? {}));

@@ -7,7 +7,7 @@ import { gateOf } from '#test/support/gate.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 
-test('who may read the logs of one Pod sees the spans of no other, and none from before its namespace', async (t) => {
+test("a user who may read one Pod's logs sees no spans of other Pods, and none from before the namespace was created", async (t) => {
   const { registry, admin, clock, log, run } = await apiFixture();
   const group = 'rbac.authorization.k8s.io';
   const version = 'v1';
@@ -69,7 +69,7 @@ test('who may read the logs of one Pod sees the spans of no other, and none from
   );
 });
 
-test('who may read the logs of a namespace sees no line of an earlier namespace of its name', async (t) => {
+test("a user who may read a namespace's logs sees no lines of an earlier namespace with the same name", async (t) => {
   const { registry, admin, clock, log, run } = await apiFixture();
   const group = 'rbac.authorization.k8s.io';
   const version = 'v1';

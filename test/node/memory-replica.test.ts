@@ -1,10 +1,10 @@
-/** The store of a throw-away cluster. */
+/** Tests of the in-memory store of a throwaway cluster. */
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { MemoryReplica } from '#src/node/memory-cluster/memory-replica.ts';
 
-test('a store in memory gives up old history, so a long test suite does not fill the memory', async (t) => {
+test('MemoryReplica compacts old history, so that a long test suite does not exhaust memory', async (t) => {
   const replica = new MemoryReplica(createClock());
   const head = new Uint8Array(1024 * 1024);
   const writes = (1.5 * DEFAULT_SETTINGS.retainBytes) / head.length;

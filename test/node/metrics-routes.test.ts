@@ -4,7 +4,7 @@ import { createMetricsRoutes } from '#src/node/metrics-routes.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { gateOf } from '#test/support/gate.ts';
 
-test('who may ask for all metrics may not write any', async (t) => {
+test('permission to query all metrics does not allow remote write', async (t) => {
   const { registry, admin, run, clock, log } = await apiFixture();
   const group = 'rbac.authorization.k8s.io';
   const version = 'v1';
@@ -49,7 +49,7 @@ test('who may ask for all metrics may not write any', async (t) => {
   t.is(await write('agent', { type: 'application/x-protobuf;proto=io.prometheus.write.v2.Request' }), 415);
 });
 
-test('a right in one namespace reaches back to its creation, a right in the cluster further', async (t) => {
+test('a namespaced permission shows metrics only since the namespace was created, and a cluster-wide one shows older metrics', async (t) => {
   const { registry, admin, run, clock, log } = await apiFixture();
   const group = 'rbac.authorization.k8s.io';
   const version = 'v1';

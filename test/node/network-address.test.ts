@@ -1,4 +1,4 @@
-/** What a Pod is told of its node is an address of that node, as seen by the Pod. */
+/** Tests that the node address given to a Pod is an address of that node from the Pod's point of view. */
 import test from 'ava';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { networkAddresses } from '#src/node/network-address.ts';

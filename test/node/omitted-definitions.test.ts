@@ -1,4 +1,4 @@
-/** The cluster setting `omitDefinitions`, with the real manifests and controllers, in virtual time. */
+/** Tests of the cluster setting `omitDefinitions`, with the real manifests and controllers, in virtual time. */
 import test from 'ava';
 import type { Definition } from '#src/api/custom/definition.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -48,7 +48,7 @@ async function lab() {
   };
 }
 
-test("omitted definitions make room for a chart's, which stay and get the built-in class", async (t) => {
+test("omitDefinitions removes the built-in snapshot CRDs, and a chart's CRDs are then kept and get the built-in class", async (t) => {
   const l = await lab();
   await l.omit(SNAPSHOT_GROUP);
   t.is(await l.definitions(), 0);
@@ -58,7 +58,7 @@ test("omitted definitions make room for a chart's, which stay and get the built-
   t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
 });
 
-test('definitions come back with their class when the setting no longer omits them', async (t) => {
+test('the built-in snapshot CRDs and their class are restored when omitDefinitions no longer lists them', async (t) => {
   const l = await lab();
   await l.omit(SNAPSHOT_GROUP);
   await l.omit();
@@ -79,7 +79,7 @@ for (const order of [
     t.deepEqual([await l.definitions(), await l.classes()], [3, ['replicated']]);
   });
 
-test("definitions stay while they have a user's object, and a problem names it", async (t) => {
+test("omitted CRDs are kept while a user's object of their kind exists, and a health problem names that object", async (t) => {
   const l = await lab();
   const snapshot = {
     metadata: { name: 'monday', namespace: 'default' },
@@ -97,7 +97,7 @@ test("definitions stay while they have a user's object, and a problem names it",
   t.regex(JSON.stringify(l.log.problems.list()), /VolumeSnapshot default\/monday would be deleted/);
 });
 
-test('the APIService of metrics-server is left to its chart, also where an earlier release has created it', async (t) => {
+test('the metrics-server APIService is left for its chart to create, even if an earlier release created it', async (t) => {
   const { admin, run, pass, controllers } = await controlPlane();
   const metadata = {
     name: 'v1beta1.metrics.k8s.io',

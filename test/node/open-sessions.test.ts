@@ -1,4 +1,4 @@
-/** What runs for a session at the dashboard ends with the session. */
+/** Tests that the requests of a dashboard session are closed when the session ends. */
 import test from 'ava';
 import type { HttpRequest, HttpResponse, HttpUpgrade, HttpWebSocket } from '#src/base/ports/http.ts';
 import { createOpenSessions } from '#src/node/open-sessions.ts';
@@ -15,7 +15,7 @@ async function sessionOf(via: string, id: string): Promise<string> {
   return (await issuePersonToken(of, { identity, use: 'session', lifeMs: 60_000, via })).token;
 }
 
-test('watches and shells of a session are cut when its kubeconfig is withdrawn', async (t) => {
+test("a dashboard session's watches and shells are closed when its kubeconfig is revoked", async (t) => {
   const withdrawn = new Set<string>();
   const sessions = createOpenSessions({ isOver: ({ via = '' }) => withdrawn.has(via) });
   const cut: string[] = [];
@@ -30,7 +30,7 @@ test('watches and shells of a session are cut when its kubeconfig is withdrawn',
   sessions.follow(asked(`Bearer ${his}`), answer('his watch'));
   sessions.follow(asked('Bearer eyJhbGciOiJFUzI1NiJ9.eyJpc3MiOiJvdGhlciJ9.AAAA'), answer('the watch of a program'));
   sessions.follow(asked(), answer('the watch of a certificate'));
-  // A page names its token as a subprotocol, since it cannot set headers for a WebSocket.
+  // The browser sends its token as a subprotocol, since it cannot set headers on a WebSocket.
   const token = new TextEncoder().encode(hers).toBase64({ alphabet: 'base64url', omitPadding: true });
   const protocols = `base64url.bearer.authorization.k8s.io.${token}, v5.channel.k8s.io`;
   const shell = { onClose: () => undefined, close: () => void cut.push('her shell') } as unknown as HttpWebSocket;

@@ -1,4 +1,7 @@
-/** What an operator and his kubectl are told in an outage, by whichever node they ask: whole nodes in virtual time. */
+/**
+ * Tests of what an operator and kubectl are told during an outage, whichever node they contact, on full nodes in
+ * virtual time.
+ */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { LEADERLESS_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
@@ -24,40 +27,43 @@ const { cluster } = stage;
 test.before(async () => await cluster.up());
 test.after((t) => t.deepEqual(cluster.violations, []));
 
-test.serial("whoever is asked tells the leader's view, and a voter that has just gone is not counted", async (t) => {
-  const leader = stage.leader?.name ?? '';
-  const [dead = '', asked = ''] = stage.followers;
-  for (const name of ['n1', 'n2', 'n3']) {
-    const { by, nodes, survival } = await overviewOf(stage, name);
-    t.is(by, leader);
-    t.deepEqual(nodes.map((node) => node.name).toSorted(), ['n1', 'n2', 'n3']);
-    t.is(survival, '3 voters: survives the loss of 1');
-  }
-  cluster.crash(dead, 'power');
-  const after = `3 voters, ${dead} does not answer: survives no further loss until ${dead} is back`;
-  const now = await overviewOf(stage, asked);
-  t.is(now.survival, after, 'at once');
-  t.deepEqual(Object.keys(now.silent), [dead]);
-  const { nodes } = (await stage.call(asked, 'GET', '/cluster/v1/examination')).body as Examination;
-  t.deepEqual(Object.keys(nodes).toSorted(), ['n1', 'n2', 'n3']);
-  t.like(nodes[asked]?.[0], { check: 'node', level: 'ok' });
-  t.like(nodes[dead]?.[0], { check: 'answers', level: 'error' });
-  const alone = await stage.call(asked, 'GET', '/cluster/v1/examination?own');
-  t.deepEqual(Object.keys((alone.body as Examination).nodes), [asked]);
-  const stranger = { secret: 'x', address: '192.0.2.1:7443' };
-  t.is((await stage.call(asked, 'POST', '/cluster/v1/reach', stranger)).status, 401, 'only with a join token');
-  await stage.pass(3000);
-  t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
-  const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
-  const [link] = (why.body as Explanation).chain;
-  t.is(link?.state, 'not responding', 'its condition is still Ready');
-  t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
-  cluster.start(dead);
-  await stage.until('ready', () => stage.status(dead)?.ready === true);
-  t.is((await overviewOf(stage, asked)).survival, '3 voters: survives the loss of 1');
-});
+test.serial(
+  "every node returns the leader's cluster overview, which stops counting a voter as soon as it goes down",
+  async (t) => {
+    const leader = stage.leader?.name ?? '';
+    const [dead = '', asked = ''] = stage.followers;
+    for (const name of ['n1', 'n2', 'n3']) {
+      const { by, nodes, survival } = await overviewOf(stage, name);
+      t.is(by, leader);
+      t.deepEqual(nodes.map((node) => node.name).toSorted(), ['n1', 'n2', 'n3']);
+      t.is(survival, '3 voters: survives the loss of 1');
+    }
+    cluster.crash(dead, 'power');
+    const after = `3 voters, ${dead} does not answer: survives no further loss until ${dead} is back`;
+    const now = await overviewOf(stage, asked);
+    t.is(now.survival, after, 'at once');
+    t.deepEqual(Object.keys(now.silent), [dead]);
+    const { nodes } = (await stage.call(asked, 'GET', '/cluster/v1/examination')).body as Examination;
+    t.deepEqual(Object.keys(nodes).toSorted(), ['n1', 'n2', 'n3']);
+    t.like(nodes[asked]?.[0], { check: 'node', level: 'ok' });
+    t.like(nodes[dead]?.[0], { check: 'answers', level: 'error' });
+    const alone = await stage.call(asked, 'GET', '/cluster/v1/examination?own');
+    t.deepEqual(Object.keys((alone.body as Examination).nodes), [asked]);
+    const stranger = { secret: 'x', address: '192.0.2.1:7443' };
+    t.is((await stage.call(asked, 'POST', '/cluster/v1/reach', stranger)).status, 401, 'only with a join token');
+    await stage.pass(3000);
+    t.is(stage.leader?.survival, after, 'by heartbeats alone it takes some seconds');
+    const why = await stage.call(asked, 'GET', `/cluster/v1/why?type=node&name=${dead}`);
+    const [link] = (why.body as Explanation).chain;
+    t.is(link?.state, 'not responding', 'its condition is still Ready');
+    t.regex(link?.waitsFor ?? '', /^a heartbeat, missing for [3-9] s$/);
+    cluster.start(dead);
+    await stage.until('ready', () => stage.status(dead)?.ready === true);
+    t.is((await overviewOf(stage, asked)).survival, '3 voters: survives the loss of 1');
+  },
+);
 
-test('a member that does not know the question has an older program, and is not silent', async (t) => {
+test('the overview treats a member that lacks the RPC method as an older release, not as unresponsive', async (t) => {
   const replica = { self: 'b', leader: 'a', voters: ['a', 'b', 'c'], votersOutgoing: [], learners: [] };
   const overview = createOverview({
     membership: { status: () => replica } as unknown as Membership,
@@ -76,7 +82,7 @@ test('a member that does not know the question has an older program, and is not 
   });
 });
 
-test.serial('whoever is asked why something waits asks the leader and the node of the Pod', async (t) => {
+test.serial("any node answers `why` by querying the leader and the Pod's node", async (t) => {
   const pod = {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -99,7 +105,7 @@ test.serial('whoever is asked why something waits asks the leader and the node o
 });
 
 test.serial(
-  'a server whose disk gets full is none to rely on and does not lead, long before its log stands still',
+  'a server whose disk is nearly full gives up leadership and is not counted for fault tolerance, before its log stalls',
   async (t) => {
     const full = stage.leader?.name ?? '';
     const { faults } = cluster.node(full).process!.disk;
@@ -117,7 +123,7 @@ test.serial(
   },
 );
 
-test.serial('a change of leader is hidden from clients', async (t) => {
+test.serial('client writes and reads succeed across a leader failover', async (t) => {
   const [asked = ''] = stage.followers;
   const old = stage.leader?.name ?? '';
   cluster.crash(old, 'power');
@@ -128,7 +134,7 @@ test.serial('a change of leader is hidden from clients', async (t) => {
 });
 
 test.serial(
-  'without a quorum clients hear within seconds who is missing, and are not told to come again',
+  'without a quorum, clients get a 503 within seconds that names the missing voters and has no Retry-After',
   async (t) => {
     const [left = '', other = ''] = stage.followers;
     const leader = stage.leader?.name ?? '';

@@ -1,4 +1,4 @@
-/** The cluster's own key is replaced in whole nodes, in virtual time, while servers and leaders die. */
+/** Tests of rotating the cluster key on full nodes in virtual time, while servers and leaders die. */
 import test, { type ExecutionContext } from 'ava';
 import type { Keys } from '#src/cluster/identity.ts';
 import { keyIdOf } from '#src/cluster/own-key.ts';
@@ -51,7 +51,7 @@ async function readWhole(disk: Disk, path: string): Promise<string> {
   return new TextDecoder().decode(await file.read(0, await file.size()));
 }
 
-/** Only this server lacks the next key. */
+/** Returns a check that only this server lacks the next key. */
 const onlyLacks =
   (name: string) =>
   ({ waitsFor }: OwnKeyView): boolean =>
@@ -66,7 +66,7 @@ async function begun(seed: number, more: { nodes?: number; agents?: number; late
   return stage;
 }
 
-test('the key waits for a server that was away for weeks, through changes of the leader, and then seals everything', async (t) => {
+test('cluster key rotation waits through leader changes for a server that is down for weeks, and then re-encrypts everything', async (t) => {
   const stage = await begun(21, { agents: 1 });
   const first = await stage.keysOn('n1');
   const before = (await stage.view('n3')).clusterKey;
@@ -84,14 +84,15 @@ test('the key waits for a server that was away for weeks, through changes of the
   await stage.untilKey('n3', isOneLeft);
   t.like((await stage.view('n3')).roots[0], { name: 'peer', state: 'spreading', others: [] }, 'it comes after the key');
 
-  // The leader that has made the key is gone for a moment, with two of three servers away.
+  // Briefly crash the leader that generated the key, so that two of the three servers are down.
   const leader = stage.leader!.name;
   stage.cluster.crash(leader, 'power');
   await stage.pass(3000);
   stage.cluster.start(leader);
   await stage.until('led again', () => stage.leader !== undefined);
   await stage.untilKey('n3', isOneLeft);
-  // Longer than the life of its certificate. The others are off, too, because time with nobody at work costs nothing.
+  // Wait longer than the absent server's certificate is valid. The other nodes are turned off too, because idle time is
+  // free to simulate.
   for (const name of [...SERVERS, 'a1']) if (name !== away) stage.cluster.crash(name, 'power');
   await stage.pass(40 * DAY_MS);
   for (const name of [...SERVERS, 'a1']) if (name !== away) stage.cluster.start(name);
@@ -118,7 +119,7 @@ test('the key waits for a server that was away for weeks, through changes of the
   t.is((await stage.view('n3')).clusterKey.id, after.id);
 });
 
-test('a server that is removed while the key spreads knows another one than the cluster gets', async (t) => {
+test('removing a server during cluster key rotation replaces the next key that the server had already received', async (t) => {
   const stage = await begun(22, { nodes: 5, late: 1 });
   await stage.until('a standby', () => /^n\d n\d n\d \+ n\d$/.test(stage.members));
   const away = stage.leader!.replica.learners[0]!;
@@ -137,7 +138,7 @@ test('a server that is removed while the key spreads knows another one than the 
   t.not(id, keyIdOf(known!));
   t.is(await stage.secret(away), btoa('of the database'));
 
-  // One that joins now gets the present key.
+  // A server that joins now gets the current key.
   stage.cluster.start('n5');
   await stage.until('n5 is a member', () => stage.members.includes('n5'));
   await stage.pass(2000);
@@ -145,7 +146,7 @@ test('a server that is removed while the key spreads knows another one than the 
   t.is(await stage.secret('n5'), btoa('of the database'));
 });
 
-test('a leader that dies at any moment of the change leaves a cluster that goes on', async (t) => {
+test('cluster key rotation completes whenever the leader dies during it', async (t) => {
   const stage = await begun(23);
   for (const afterMs of [300, 1300, 2300]) {
     const { id } = (await stage.view('n3')).clusterKey;

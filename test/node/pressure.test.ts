@@ -1,4 +1,7 @@
-/** Whole nodes in virtual time: a store near its quota and repeated elections are problems that name their cause. */
+/**
+ * Tests, on full nodes in virtual time, that a store near its quota and repeated elections are reported as health
+ * problems with their cause.
+ */
 import test from 'ava';
 import { storeLimitOf, storeNoteOf, usualQuotaBytes } from '#src/cluster/store-limit.ts';
 import type { Trouble } from '#src/dashboard/answers.ts';
@@ -12,7 +15,7 @@ const MAPS = '/api/v1/namespaces/default/configmaps';
 const problemsOf = (stage: Stage, wanted: string) =>
   stage.cluster.nodes.flatMap(({ name }) => stage.status(name)?.problems ?? []).filter(({ part }) => part === wanted);
 
-test('the smallest server sets the quota; the problem names the largest share, and ends when that server is removed', async (t) => {
+test('the smallest server sets the store quota, the problem names the largest consumer, and removing that server clears it', async (t) => {
   const stage = new Stage({ seed: 1, nodes: 4 });
   stage.cluster.node('n4').config.store = { quotaBytes: 8 * MIB };
   await stage.cluster.up();
@@ -66,7 +69,7 @@ test('a store that was above a new quota gets the usual reserve again once it is
   t.is(reserveFromBytes(), 8 * MIB);
 });
 
-test('handovers are no problem, and leaders that fall silent again and again are', async (t) => {
+test('leadership transfers are not a health problem, but repeatedly unresponsive leaders are', async (t) => {
   const stage = new Stage({ seed: 2, nodes: 3 });
   await stage.cluster.up();
   await stage.pass(2000);
@@ -95,19 +98,19 @@ test('handovers are no problem, and leaders that fall silent again and again are
   t.deepEqual(others, []);
 });
 
-test('the usual quota is an eighth of the memory above 256 MiB, from 8 MiB to 1 GiB', (t) => {
+test('the default store quota is an eighth of the memory above 256 MiB, clamped to between 8 MiB and 1 GiB', (t) => {
   const quotas = [128, 512, 2048, 65_536].map((mib) => usualQuotaBytes(mib * MIB) / MIB);
   t.deepEqual(quotas, [8, 32, 224, 1024]);
 });
 
-test('a restart with the same quota never raises the size above which the reserve lies', (t) => {
+test("a restart with the same quota never raises the recorded store size that the quota's reserve is added to", (t) => {
   const first = storeNoteOf(undefined, 100, 300);
   t.is(storeNoteOf(first, 100, 320).foundBytes, 300);
   t.is(storeNoteOf(first, 100, 200).foundBytes, 200);
   t.is(storeNoteOf(first, 50, 320).foundBytes, 320);
 });
 
-test('store.quota is a size with its unit, and a wrong one is refused with the range', (t) => {
+test('store.quota must be a size with a unit, and an invalid value is rejected with the allowed range', (t) => {
   const parse = (quota: unknown) =>
     parseNodeConfig({ name: 'a', api: { port: 1 }, peer: { port: 2 }, store: { quota } });
   t.deepEqual(parse('2Gi').store, { quotaBytes: 2048 * MIB });

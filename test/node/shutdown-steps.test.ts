@@ -1,10 +1,10 @@
-/** A step of a node's end that fails or hangs costs its own time only. */
+/** Tests that a node shutdown step that fails or hangs uses up only its own time limit. */
 import test from 'ava';
 import { endingOf } from '#src/node/shutdown-steps.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
-test('each step of the end has a bound, and the log says how long it took', async (t) => {
+test('each node shutdown step has a time limit, and its duration is logged', async (t) => {
   const { clock, move } = byHand();
   const log = memoryLog();
   const step = endingOf({ clock, log });

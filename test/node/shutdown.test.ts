@@ -1,4 +1,7 @@
-/** Whole nodes in virtual time: a machine that shuts down hands over its traffic and its Pods, without waiting for a grace time. */
+/**
+ * Tests, on full nodes in virtual time, that a machine that shuts down hands over its traffic and Pods without waiting
+ * for a grace period.
+ */
 import test from 'ava';
 import { END_PODS_MS } from '#src/node/shutdown-steps.ts';
 import type { SimNode } from '#src/lab/sim/node.ts';
@@ -26,7 +29,7 @@ async function withSite(seed: number): Promise<{ stage: Stage; machines: SimNode
   return { stage, machines };
 }
 
-/** The addresses to which this machine's rules send the site's traffic. */
+/** Returns the addresses to which this machine's Service rules send the test site's traffic. */
 const targetsOf = ({ dataplaneHost }: SimNode): string[] =>
   dataplaneHost.services.flatMap(({ port, endpoints }) => (port === 8080 ? endpoints.map(({ ip }) => ip) : []));
 
@@ -36,7 +39,7 @@ function shutDown(stage: Stage, { name, process }: SimNode): void {
 }
 
 for (const [seed, role] of ['leader', 'follower', 'agent'].entries())
-  test(`the Pods of ${role === 'agent' ? 'an' : 'a'} ${role} that shuts down get no traffic when they are stopped, and run elsewhere within 5 s`, async (t) => {
+  test(`the Pods of ${role === 'agent' ? 'an' : 'a'} ${role} that shuts down are removed from Services before they stop, and run elsewhere within 5 s`, async (t) => {
     const { stage, machines } = await withSite(seed + 1);
     const victim = stage.cluster.node({ leader: stage.leader!.name, follower: stage.followers[0]! }[role] ?? 'a1');
     const others = machines.filter((one) => one !== victim);
@@ -51,7 +54,7 @@ for (const [seed, role] of ['leader', 'follower', 'agent'].entries())
     t.deepEqual(stage.cluster.violations, []);
   });
 
-test('machines that all shut down at once stop their Pods, and run them again after the boot', async (t) => {
+test('when all machines shut down at once, their Pods are stopped and run again after the reboot', async (t) => {
   const { stage, machines } = await withSite(4);
   for (const machine of machines) shutDown(stage, machine);
   await stage.until('all are off', () => machines.every(({ process }) => process === undefined), END_PODS_MS);

@@ -1,4 +1,4 @@
-/** Whoever has the disk of an agent speaks on the links between nodes with its certificate. */
+/** Tests of what an attacker can do on the peer links with the certificate from a stolen agent disk. */
 import test from 'ava';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { readIdentity } from '#src/cluster/identity.ts';
@@ -17,7 +17,10 @@ const pod = (name: string, nodeName: string, imagePullSecrets: object[] = []): o
   spec: { nodeName, imagePullSecrets, containers: [{ name: 'c', image: 'kontiki/demo' }] },
 });
 
-/** `web` runs on n1 behind a Service, and the agent's own Pod has the login `own`. */
+/**
+ * Sets up the stolen agent. The Pod `web` runs on n1 behind a Service, and the agent's own Pod uses the pull Secret
+ * `own`.
+ */
 async function steal(): Promise<{ stage: Stage; thief: Wire; outcome: (asked: Promise<unknown>) => Promise<string> }> {
   const stage = new Stage({ seed: 11, nodes: 1, agents: 1 });
   const { cluster } = stage;
@@ -64,7 +67,7 @@ async function steal(): Promise<{ stage: Stage; thief: Wire; outcome: (asked: Pr
   return { stage, thief, outcome };
 }
 
-test('an agent cannot change members, list images or get into containers', async (t) => {
+test('an agent certificate cannot change membership, list images or exec into containers', async (t) => {
   const { thief, outcome } = await steal();
   for (const method of [
     'cluster.members',
@@ -91,7 +94,7 @@ test('an agent cannot change members, list images or get into containers', async
   t.regex(await outcome(thief.request('n1', 'agent.report', huge, { timeoutMs: 5000 })), /^AGENT_REPORT/);
 });
 
-test('an agent connects only to ports that a Service leads to, and not past a NetworkPolicy', async (t) => {
+test('an agent can dial only Pod ports that a Service targets, and cannot bypass a NetworkPolicy', async (t) => {
   const { stage, thief, outcome } = await steal();
   const dial = (port: number) =>
     outcome(thief.openStream('n1', 'kubelet.dial', { namespace: 'default', pod: 'web', uid: '', port }));
@@ -103,7 +106,7 @@ test('an agent connects only to ports that a Service leads to, and not past a Ne
   t.regex(await dial(80), /^KUBELET_RIGHTS.*NetworkPolicy/);
 });
 
-test('an agent cannot ask for an image in the name of a login that none of its Pods has', async (t) => {
+test('an agent cannot fetch an image using a pull Secret that none of its Pods has', async (t) => {
   const { thief, outcome } = await steal();
   const save = (name: string) =>
     outcome(
@@ -116,7 +119,7 @@ test('an agent cannot ask for an image in the name of a login that none of its P
   t.regex(await save('own'), /^KUBELET_NO_IMAGE/);
 });
 
-test('a token for agents makes no server, and a used one for one node makes no second node', async (t) => {
+test('an agent-only join token cannot join a server, and a single-use token cannot join a second node', async (t) => {
   const stage = new Stage({ seed: 3, nodes: 1 });
   await stage.cluster.up();
   const joinWith = async (terms: object) => {

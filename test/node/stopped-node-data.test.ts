@@ -1,4 +1,7 @@
-/** What tools make of a stopped node's disk: what counts as committed, what is left of a damaged log, who begins anew. */
+/**
+ * Tests of how offline tools read a stopped node's disk: what counts as committed, what is salvaged from a damaged log,
+ * and which disk a recovery starts from.
+ */
 import test from 'ava';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Entry } from '#src/consensus/raft/types.ts';
@@ -10,7 +13,10 @@ import { createLab, type Lab } from '#test/support/wal-lab.ts';
 const SEGMENT = 'wal/segment-0000000000000001';
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 
-/** Entry 1 says who votes, 2 opens a session, each further one writes a key. The log hears of a commit one entry late. */
+/**
+ * Writes a log in which entry 1 lists the voters, entry 2 opens a session, and each later entry writes a key. Each
+ * commit is recorded one entry late.
+ */
 async function written(options: { last: number; voters?: string[]; seed?: number }): Promise<Lab> {
   const { last, voters = ['n1', 'n2', 'n3'], seed = 1 } = options;
   const lab = createLab(seed);
@@ -43,13 +49,13 @@ async function written(options: { last: number; voters?: string[]; seed?: number
 
 function leftOf(lab: Lab, path = 'n1'): Leftover {
   const place = { disk: lab.disk, log: lab.log, directory: 'wal', clusterId: 'c1', nodeId: 'n1' };
-  // Nothing here asks whose it is.
+  // Nothing in these tests reads the node's identity or keys.
   const identity = {} as Leftover['identity'];
   const keys = {} as Leftover['keys'];
   return { path, disk: lab.disk, identity, keys, place };
 }
 
-test('alone, everything that is on the disk is committed; of several, what the node had heard of', async (t) => {
+test("on a stopped node's disk, all entries count as committed for a single voter, but only the recorded commit for several", async (t) => {
   for (const [voters, committed] of [
     [['n1'], 8],
     [['n1', 'n2', 'n3'], 7],
@@ -64,10 +70,10 @@ test('alone, everything that is on the disk is committed; of several, what the n
   }
 });
 
-/** Each entry is a batch in a sector of its own, behind the header and the first hard state. */
+/** Flips a bit in a log entry. Each entry is a batch in its own sector, after the header and the first hard state. */
 const damage = (lab: Lab, index: number): void => lab.disk.flipBit(SEGMENT, (index + 1) * 512 + 30);
 
-test('a damaged log is read as far as it is sound, also where the newest vote may be lost', async (t) => {
+test('readLog returns a damaged log up to the damage, even when the latest vote may be lost', async (t) => {
   for (const index of [5, 9]) {
     const lab = await written({ last: 9 });
     damage(lab, index);
@@ -84,7 +90,7 @@ test('a damaged log is read as far as it is sound, also where the newest vote ma
   }
 });
 
-test('a new disk that is damaged holds more than an old one that is whole, and a person decides', async (t) => {
+test('recovery prefers a newer damaged log to an older intact one, and marks the choice as disputed', async (t) => {
   const old = await written({ last: 5 });
   const fresh = await written({ last: 14 });
   damage(fresh, 9);
@@ -95,7 +101,7 @@ test('a new disk that is damaged holds more than an old one that is whole, and a
   t.true(best !== undefined && isDisputed(best, held));
   t.false(best !== undefined && isDisputed(best, [best]), 'of one there is nothing to choose');
 
-  // Damage near the beginning: the old one has more that can be read, and not all that there was.
+  // With damage near the beginning of the newer log, the old log has more readable entries, but still not everything.
   const broken = await written({ last: 14 });
   damage(broken, 4);
   const others = [held[0] as Held, await broken.run(look(leftOf(broken, 'broken')))];
@@ -104,7 +110,7 @@ test('a new disk that is damaged holds more than an old one that is whole, and a
   t.true(chosen !== undefined && isDisputed(chosen, others));
 });
 
-/** A log of 60 entries with a snapshot at 50, and the snapshot's file. */
+/** Returns a log of 60 entries with a snapshot at index 50, and the path of the snapshot file. */
 async function withSnapshot(): Promise<{ lab: Lab; file: string }> {
   const lab = await written({ last: 60 });
   const left = leftOf(lab);
@@ -122,7 +128,7 @@ async function withSnapshot(): Promise<{ lab: Lab; file: string }> {
 const keysIn = ({ store }: Held): number =>
   Array.from({ length: 58 }, (_, n) => `k${n + 3}`).filter((key) => store.get(key)).length;
 
-test('a damaged snapshot of the last copy costs what lies in the damage, not the cluster', async (t) => {
+test('recovery from a damaged snapshot of the last replica loses only the keys in the damaged part', async (t) => {
   const { lab, file } = await withSnapshot();
   for (const at of [700, 1100]) lab.disk.flipBit(file, at);
   const left = leftOf(lab);
@@ -138,7 +144,7 @@ test('a damaged snapshot of the last copy costs what lies in the damage, not the
   t.is(mostComplete(others)?.opened.path, 'whole', 'one that is whole comes first');
 });
 
-/** Where the log holds the entry that writes this key. */
+/** Returns the file and offset of the log entry that writes this key. */
 async function placeOf(lab: Lab, key: string): Promise<[path: string, offset: number]> {
   for (const name of await lab.run(lab.disk.list('wal'))) {
     if (!name.startsWith('segment-')) continue;
@@ -150,7 +156,7 @@ async function placeOf(lab: Lab, key: string): Promise<[path: string, offset: nu
   throw new Error(`${key} is not in the log`);
 }
 
-test('where log and snapshot of the last copy are damaged, what can be read of both is there', async (t) => {
+test('recovery from a replica with both log and snapshot damaged keeps the readable parts of both', async (t) => {
   const { lab, file } = await withSnapshot();
   for (const at of [700, 1100]) lab.disk.flipBit(file, at);
   lab.disk.flipBit(...(await placeOf(lab, 'k57')));
@@ -162,7 +168,7 @@ test('where log and snapshot of the last copy are damaged, what can be read of b
   t.truthy(held.store.get('k56'));
 });
 
-test('where the record of a snapshot is lost, the last copy is known by its file', async (t) => {
+test("recovery finds the snapshot by its file when the log's snapshot record is lost", async (t) => {
   for (const wrong of [[], [700, 1100]]) {
     const { lab, file } = await withSnapshot();
     for (const at of wrong) lab.disk.flipBit(file, at);
@@ -176,7 +182,7 @@ test('where the record of a snapshot is lost, the last copy is known by its file
   }
 });
 
-test('places that the disk cannot read cost what lies in them', async (t) => {
+test('recovery from a disk with unreadable sectors loses only the data in those sectors', async (t) => {
   const { lab, file } = await withSnapshot();
   lab.disk.loseSector(file, 0);
   const held = await lab.run(look(leftOf(lab)));
@@ -189,7 +195,7 @@ test('places that the disk cannot read cost what lies in them', async (t) => {
   t.truthy(both.store.get(`k${both.lastIndex}`));
 });
 
-test('one wrong byte in a snapshot is put right, and its SHA-256 proves it', async (t) => {
+test('recovery corrects a single wrong byte in a snapshot and verifies the result with its SHA-256', async (t) => {
   const { lab, file } = await withSnapshot();
   lab.disk.flipBit(file, 700, 3);
   const held = await lab.run(look(leftOf(lab)));

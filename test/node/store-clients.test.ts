@@ -1,4 +1,4 @@
-/** What clients of the peer links ask of the store, and that nothing they send does harm. */
+/** Tests of the store requests that clients send over the peer links, and that no malformed request does harm. */
 import test from 'ava';
 import type { ClientHandler } from '#src/consensus/wire/client-links.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
@@ -20,7 +20,7 @@ async function door(): Promise<{ cluster: Cluster; ask: (method: string, payload
 
 const only = (...operations: Operation[]): Transaction => ({ conditions: [], operations });
 
-test('a client writes transactions and reads what is there', async (t) => {
+test('a store client can propose transactions and read keys', async (t) => {
   const { ask } = await door();
   const transactions = [create('a'), create('a'), only({ type: 'deleteRange', from: 'a', to: 'b', limit: 1 })];
   t.deepEqual(await ask(CLIENT_PROPOSE, [3, encodeTransactions(transactions)]), [
@@ -34,7 +34,7 @@ test('a client writes transactions and reads what is there', async (t) => {
   for (const absent of ['a', '', 'toString', '__proto__']) t.is(await ask(CLIENT_GET, absent), null);
 });
 
-test('whatever else a client sends is refused, and every replica lives', async (t) => {
+test('malformed store client requests are rejected, and no replica crashes', async (t) => {
   const { cluster, ask } = await door();
   const one = encodeTransactions([put('a')]);
   const many = Array.from({ length: CLIENT_OPERATIONS_MAX + 1 }, () => put('a').operations[0]!);
@@ -62,7 +62,7 @@ test('whatever else a client sends is refused, and every replica lives', async (
       [1, one.subarray(0, -1)],
       [1, new Uint8Array(0)],
     ],
-    // A lease is of version 2, which only members may propose.
+    // Lease operations belong to command version 2, which only members may propose.
     [1, encodeTransactions([only({ type: 'keepAlive', lease: 'l' })])],
     [1, encodeTransactions([only(...many)])],
   ];

@@ -1,4 +1,4 @@
-/** What only one node can hold, when that one dies or is cut off. */
+/** Tests of addresses that only one node can hold at a time, when that node dies or is partitioned. */
 import test from 'ava';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -7,12 +7,14 @@ import { apiPort } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 
-/** One that falls to the first leader, which has to be replaced first. */
+/**
+ * An address that is assigned to the first leader, so that a new leader must be elected before the address can move.
+ */
 const ADDRESS = '192.0.2.14';
-/** From the last sign of a node to another one in its place. */
+/** The longest allowed time from a node's last sign of life until another node takes over its address. */
 const MOVED_MS = 3000;
 
-test('the address of a load balancer leaves a node that answers nobody within three seconds', async (t) => {
+test('a LoadBalancer address moves away from an unreachable node within three seconds', async (t) => {
   const stage = new Stage({ seed: 11, nodes: 3 });
   const { cluster } = stage;
   for (const { config } of cluster.nodes) config.network = { ...config.network, loadBalancer: [ADDRESS] };
@@ -50,7 +52,7 @@ test('the address of a load balancer leaves a node that answers nobody within th
   await stage.until('another one does again', () => holders().some((name) => name !== first), MOVED_MS);
 });
 
-test('an agent that dies leaves the addresses of load balancers within three seconds, too', async (t) => {
+test('the LoadBalancer addresses of an agent that dies move within three seconds', async (t) => {
   const stage = new Stage({ seed: 12, nodes: 1, agents: 1 });
   const machines = [...stage.cluster.nodes, ...stage.cluster.agents];
   for (const { config } of machines) config.network = { ...config.network, loadBalancer: ['192.0.2.1-192.0.2.6'] };
@@ -70,7 +72,7 @@ test('an agent that dies leaves the addresses of load balancers within three sec
   await stage.until('the server answers for all', () => server!() === 6, MOVED_MS);
 });
 
-test('clients find the API at one address, which is always that of a living server', async (t) => {
+test("the API's client address is always announced by a live server", async (t) => {
   const stage = new Stage({ seed: 13, nodes: 3, agents: 1 });
   const { cluster } = stage;
   for (const { config } of cluster.nodes.slice(0, 1)) config.network = { ...config.network, clientAddress: ADDRESS };
@@ -79,7 +81,7 @@ test('clients find the API at one address, which is always that of a living serv
     [...cluster.nodes, ...cluster.agents].flatMap(({ name, dataplaneHost }) =>
       dataplaneHost.announced.includes(ADDRESS) ? [name] : [],
     );
-  // The others were told of it when they joined.
+  // The other nodes received the client address when they joined.
   await stage.until('one server answers there', () => holders().length === 1);
   for (const { name } of cluster.nodes) t.is(stage.status(name)?.clients, `${ADDRESS}:${apiPort}`);
   for (let round = 0; round < 2; round += 1) {
@@ -103,7 +105,7 @@ test('clients find the API at one address, which is always that of a living serv
   await stage.until('one that was removed leaves it to another, though it runs on', isLeft, MOVED_MS);
 });
 
-test('a server that has just started waits for its agents before it marks them', async (t) => {
+test('a server that has just started waits for its agents to reconnect before marking them unreachable', async (t) => {
   const stage = new Stage({ seed: 13, nodes: 1, agents: 2 });
   const { cluster } = stage;
   for (const { config } of cluster.nodes) config.network = { ...config.network, loadBalancer: [ADDRESS] };

@@ -1,4 +1,4 @@
-/** What the leader has found about replicated volumes reaches claims, nodes and snapshots. */
+/** Tests that the leader's findings about replicated volumes are reported on claims, nodes and snapshots. */
 import test from 'ava';
 import type { Client } from '#src/client/client.ts';
 import { createVolumeNotices } from '#src/node/volume-notices.ts';
@@ -17,7 +17,7 @@ const VIEW: VolumeView = {
   lostSnapshots: ['monday'],
 };
 
-test('a lost snapshot is no longer ready; set-aside and last copies get Events, again when those have aged', async (t) => {
+test('a lost snapshot is marked not ready, and set-aside and last volume copies get Events that are repeated as they age', async (t) => {
   const { clock, move } = byHand();
   const items = ['monday', 'friday'].map((name) => ({
     metadata: { name },

@@ -1,4 +1,4 @@
-/** `GET /cluster/v1/why`: whoever asks much keeps nobody else from an answer. */
+/** Tests that one user's many requests to `GET /cluster/v1/why` do not block other users. */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { createWhy } from '#src/node/why.ts';
@@ -6,7 +6,7 @@ import type { ApiError } from '#src/api/api-error.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
-test('the limit of requests is one for each user', async (t) => {
+test('the request limit of `why` applies to each user separately', async (t) => {
   const f = await apiFixture();
   const why = createWhy({
     registry: f.registry,

@@ -1,6 +1,7 @@
 /**
- * A year of ordinary life in virtual time, with certificates, retention and scheduled backups. The cluster of December is as large as
- * that of June. Every heartbeat of a year would take days to simulate, so all nodes stand still between one day's acts and the next.
+ * Simulates a year of normal operation in virtual time, with certificate renewal, retention and scheduled backups. The
+ * cluster must be no larger in December than in June. Simulating every heartbeat of a year would take days, so all
+ * nodes are paused between one day's activity and the next.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -26,7 +27,7 @@ import {
 import { runFor, settle } from '#test/support/virtual.ts';
 
 const DAY_MS = 86_400_000;
-/** `npm test` plays one day in two months, on one server. */
+/** The days between simulated days. `npm test` simulates one day every two months, on one server. */
 const DAYS_PER_STEP = isLong ? 1 : 62;
 const STEPS = Math.ceil(370 / DAYS_PER_STEP);
 const BACKUPS_KEPT = 3;
@@ -64,7 +65,7 @@ async function measure(stage: Stage) {
   const files = await settle(world, Promise.all(all.map(({ process }) => filesOn(process!.disk))));
   let series = 0;
   for (const { name } of nodes) series += (await stage.text(name, '/metrics')).split('\n').length;
-  // The simulator keeps the last lines of each log, and removed containers for its checks.
+  // Clear the logs first. The simulator retains the last lines of each log, and removed containers, for its own checks.
   for (const { process } of all) process!.log.lines.length = 0;
   return {
     keys: items.map(({ key }) => key),
@@ -80,7 +81,7 @@ async function measure(stage: Stage) {
   };
 }
 
-test('after a year of life, the store, disks, timers and series are as large as after half a year', async (t) => {
+test('after a simulated year, the store, disks, timers and metric series are no larger than after half a year', async (t) => {
   t.timeout(3_600_000);
   const stage = new Stage({ seed: 81, nodes: isLong ? 3 : 1, agents: 1, replica: { snapshotEntries: 500 } });
   const { cluster } = stage;
@@ -141,7 +142,7 @@ test('after a year of life, the store, disks, timers and series are as large as 
     [...cluster.nodes, ...cluster.agents].flatMap(({ fatals }) => fatals),
     [],
   );
-  // The simulated client takes every status 500 for a violation, also that of the dead webhook.
+  // The simulated client reports every status 500 as a violation, including the expected one from the dead webhook.
   t.deepEqual(
     cluster.violations.filter(({ message }) => !message.includes('failed calling webhook')),
     [],

@@ -14,7 +14,7 @@ const node = (name: string, options: { ports?: string; isServer?: boolean; ready
   },
 });
 
-test('traffic for Ingresses goes on to servers that are ready, never to another agent', (t) => {
+test('an agent forwards Ingress traffic only to ready servers, never to another agent', (t) => {
   const nodes = [
     node('s1', {}),
     node('s2', { ports: '10080,10443' }),

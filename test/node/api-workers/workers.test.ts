@@ -1,4 +1,7 @@
-/** The copy of the state from which a worker of the API answers. In whole processes: test/e2e/one-cluster.test.ts. */
+/**
+ * Tests of the copy of the store from which an API worker serves requests. test/e2e/one-cluster.test.ts tests real
+ * worker processes.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
@@ -23,7 +26,7 @@ class Server {
   readonly store: Store = createStore();
   readonly clock = byHand();
   #sequence = 0;
-  /** Reads are confirmed at once; a test may put another promise here. */
+  /** Confirms a read. It resolves at once by default; a test may replace it. */
   confirmed: () => Promise<StoreView> = () => Promise.resolve(this.store);
 
   constructor() {
@@ -44,14 +47,14 @@ class Server {
     this.run({ type: 'put', key, head: bytes(`{"v":"${value}","rv":"`), tail: bytes('"}') });
   }
 
-  /** As the leader does it. */
+  /** Compacts the store as the leader does. */
   compact(revision: number): void {
     const floors = this.store.floorsThrough(revision);
     if (floors !== undefined) this.run(...floors.operations);
     this.#apply(encodeCommand({ version: 1, type: 'compact', revision }));
   }
 
-  /** Messages arrive as between processes: as copies, and later. */
+  /** Connects a worker's reader. Messages arrive as they do between processes: copied, and asynchronously. */
   feed(): { reader: FedReader; feed: Feed; failures: string[] } {
     const failures: string[] = [];
     const later = (give: () => void): void => void Promise.resolve().then(give);
@@ -100,7 +103,7 @@ async function play(server: Server, one: typeof step extends fc.Arbitrary<infer 
     const { compactedRevision: from, revision: to } = store;
     const revision = from + Math.floor((to - from) * one.part);
     if (revision > from) server.compact(revision);
-    // Compaction is told every second.
+    // The server reports compaction to the worker once a second.
     server.clock.move(1000);
     await drained();
   }
@@ -126,7 +129,7 @@ async function eventsSince(view: StoreView, kind: string, afterRevision: number)
   }
 }
 
-test('the copy answers as the server does: now, for each revision of the past, and to watches from there', async (t) => {
+test("an API worker's copy matches the server's store for current reads, past revisions and watches", async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 20 }), fc.array(step, { maxLength: 30 }), async (before, after) => {
       const server = new Server();
@@ -151,7 +154,7 @@ test('the copy answers as the server does: now, for each revision of the past, a
   );
 });
 
-test('a read has everything that was acknowledged before it, and the reads of a turn are one question', async (t) => {
+test("an API worker's read sees all earlier acknowledged writes, and reads in one event-loop turn share one confirmation request", async (t) => {
   const server = new Server();
   server.put('/registry/core/pods/a', 'old');
   const { reader, feed } = server.feed();
@@ -161,7 +164,7 @@ test('a read has everything that was acknowledged before it, and the reads of a 
     questions += 1;
     return Promise.resolve(server.store);
   };
-  // Written, and not told yet.
+  // This write has not been sent to the worker yet.
   server.put('/registry/core/pods/a', 'new');
   const held: (() => void)[] = [];
   const turn = { ...server.clock.clock, endOfTurn: (fire: () => void) => void held.push(fire) };
@@ -176,7 +179,7 @@ test('a read has everything that was acknowledged before it, and the reads of a 
   t.is(questions, 1);
   for (const read of asked) read.catch(() => undefined);
 
-  // While nobody answers, the reads after it are asked in time of their own.
+  // While one confirmation request goes unanswered, later reads must still send their own.
   let silent = 0;
   server.confirmed = () => {
     silent += 1;
@@ -201,7 +204,7 @@ test('a read has everything that was acknowledged before it, and the reads of a 
   feed.stop();
 });
 
-test('connections go to workers that live; one that hangs is replaced, and the server answers meanwhile', async (t) => {
+test('connections are handed only to live API workers, a hung worker is replaced, and the server serves in the meantime', async (t) => {
   const server = new Server();
   const { clock, move } = server.clock;
   const processes: { on: Parameters<Companions['start']>[1]; told: [string, unknown][]; isEnded: boolean }[] = [];
@@ -266,7 +269,7 @@ test('connections go to workers that live; one that hangs is replaced, and the s
   workers.stop();
 });
 
-test('a machine with one or two cores or little memory has no workers, and neither have nodes that share one', (t) => {
+test('by default there are no API workers on a machine with few cores or little memory, or that several nodes share', (t) => {
   const usual = (cores: number, count = 1, memoryBytes = 8e9): number =>
     usualApiWorkers({ cpuMillis: cores * 1000, memoryBytes }, { index: 0, count });
   t.deepEqual(

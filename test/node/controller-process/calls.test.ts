@@ -23,7 +23,7 @@ function connected(outcomes: Record<string, () => unknown>): Calls<Methods> {
   return caller;
 }
 
-test('errors keep their class, code and details', async (t) => {
+test('errors thrown across controller process calls keep their class, code and details', async (t) => {
   const errors = {
     api: new ApiError(429, 'TooManyRequests', 'later', { details: { retryAfterSeconds: 1 } }),
     fault: new Fault('REPLICA_OUTCOME_UNKNOWN', 'it may happen', 'later'),
@@ -33,7 +33,7 @@ test('errors keep their class, code and details', async (t) => {
     t.deepEqual(await t.throwsAsync(connected({ it: () => Promise.reject(error) }).method('run')('it')), error);
 });
 
-test('a result that cannot be sent is an error, and the end of the other side fails open and later calls', async (t) => {
+test('a controller process call fails if its result cannot be serialized, and all calls fail once the other side has exited', async (t) => {
   const calls = connected({ function: () => () => undefined, never: () => new Promise(() => undefined) });
   const run = calls.method('run');
   await t.throwsAsync(run('function'), { message: /could not be cloned/ });

@@ -1,4 +1,7 @@
-/** Whole nodes in virtual time whose leader moves its controllers to a process and back. With real processes: test/e2e/controller-process.ts. */
+/**
+ * Tests of a leader that moves its controllers to a separate process and back, on full nodes in virtual time.
+ * test/e2e/controller-process.ts tests real processes.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -37,7 +40,7 @@ class Cluster {
     return this.stage.cluster.node(this.name).process!;
   }
 
-  /** Where the present leader has moved its controllers, in order. */
+  /** The locations to which the current leader has moved its controllers, in order. */
   get moves(): string[] {
     const lines = this.leader.log.lines.filter(({ message }) => message.startsWith('the controllers move'));
     return lines.map(({ message }) => (message.includes('process') ? 'process' : 'thread'));
@@ -66,7 +69,7 @@ class Cluster {
     return body as T;
   }
 
-  /** Its Pods fit no node unless `runs`. */
+  /** Creates a ReplicaSet. Its Pods fit no node unless `runs` is true. */
   async createSet(name: string, replicas: number, runs = false): Promise<void> {
     const spec = { nodeSelector: runs ? {} : { fits: 'nowhere' }, containers: [{ name: 'c', image: 'web' }] };
     const template = { metadata: { labels: { app: name } }, spec };
@@ -76,7 +79,7 @@ class Cluster {
     });
   }
 
-  /** Returns a function that counts the Pods that were created since now, also those that were deleted again. */
+  /** Returns a function that counts the Pods created from now on, including those that were deleted again. */
   countCreates(): () => number {
     const { store } = this.leader.node.inspect()!;
     const watch = store.watch({ ...PODS, afterRevision: store.revision, queueBytesMax: 1e9 });
@@ -93,7 +96,7 @@ class Cluster {
   }
 }
 
-test('only machines with a spare core and enough memory start the process by themselves', (t) => {
+test('the automatic controller process is enabled only on machines with a spare core and enough memory', (t) => {
   const GIB = 2 ** 30;
   t.is(modeOf('auto', { cpuMillis: 2000, memoryBytes: 3.8 * GIB, nodes: 1 }), 'auto');
   t.is(modeOf('auto', { cpuMillis: 4000, memoryBytes: 8 * GIB, nodes: 3 }), 'auto');
@@ -103,7 +106,7 @@ test('only machines with a spare core and enough memory start the process by the
   t.is(modeOf('always', { cpuMillis: 1000, memoryBytes: GIB, nodes: 1 }), 'always');
 });
 
-test('a small cluster has no process; it starts in the middle of a rollout, and ends when the cluster has shrunk', async (t) => {
+test('the controller process starts mid-rollout when the cluster becomes large, and exits when the cluster has shrunk', async (t) => {
   const cluster = await new Cluster(1, 'auto').up();
   const { stage } = cluster;
   await stage.pass(5000);
@@ -134,7 +137,7 @@ test('a small cluster has no process; it starts in the middle of a rollout, and 
   t.deepEqual([cluster.problems, stage.cluster.violations], [[], []]);
 });
 
-test('in the process Pods are scheduled, Secrets are filled, and why and metrics answer', async (t) => {
+test('with a controller process, Pods are scheduled, token Secrets are filled, and `why` and metrics respond', async (t) => {
   const cluster = await new Cluster(3, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');
@@ -163,7 +166,7 @@ test('in the process Pods are scheduled, Secrets are filled, and why and metrics
   t.deepEqual([cluster.moves, cluster.problems, stage.cluster.violations], [['process'], [], []]);
 });
 
-test('an autoscaler in the process gets the measurements of nodes', async (t) => {
+test("a HorizontalPodAutoscaler in the controller process gets the nodes' metrics", async (t) => {
   const cluster = await new Cluster(1, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');
@@ -182,7 +185,7 @@ test('an autoscaler in the process gets the measurements of nodes', async (t) =>
   t.is(cluster.pods, 3);
 });
 
-test('the process sees the counters of quotas, also where others change them', async (t) => {
+test('the controller process sees ResourceQuota usage, including changes made by other clients', async (t) => {
   const cluster = await new Cluster(1, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');
@@ -201,7 +204,7 @@ test('the process sees the counters of quotas, also where others change them', a
   t.is((await cluster.call<{ items: Pod[] }>('GET', `${CORE}/pods?labelSelector=app=web`)).items.length, 4);
 });
 
-test('a process that dies with writes under way leaves no Pod to be created twice, and is a problem until it is back', async (t) => {
+test('a controller process that dies with writes in flight causes no duplicate Pods, and is a health problem until it is back', async (t) => {
   const cluster = await new Cluster(1, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');
@@ -226,7 +229,7 @@ test('a process that dies with writes under way leaves no Pod to be created twic
   t.deepEqual([cluster.pods, cluster.problems, stage.cluster.violations], [0, [], []]);
 });
 
-test('a process that hangs is given up, and writes nothing when it wakes', async (t) => {
+test('a hung controller process is abandoned, and its writes are rejected when it resumes', async (t) => {
   const cluster = await new Cluster(1, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');
@@ -246,7 +249,7 @@ test('a process that hangs is given up, and writes nothing when it wakes', async
   t.is(creates(), 5);
 });
 
-test('the process ends with the leadership, and the next leader works before it has one', async (t) => {
+test('the controller process exits when leadership is lost, and the next leader reconciles before starting its own', async (t) => {
   const cluster = await new Cluster(3, 'always').up();
   const { stage } = cluster;
   await cluster.untilIn('process');

@@ -1,4 +1,7 @@
-/** The real controller process in virtual time: it has its own clock, and messages reach it as copies, in order and later. */
+/**
+ * Runs the real controller process in virtual time. It has its own clock, and messages reach it copied, in order and
+ * with a delay.
+ */
 import type { Companions } from '#src/base/ports/companions.ts';
 import type { NodeClock, World } from '#src/lab/sim/clock.ts';
 import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
@@ -10,7 +13,7 @@ const MESSAGE_MS = 0.2;
 export interface SimulatedProcess {
   node: string;
   clock: NodeClock;
-  /** The server has asked it to end. A process that hangs does not notice. */
+  /** Whether the server has asked the process to exit. A hung process does not notice. */
   isEnded: boolean;
   kill(): void;
 }

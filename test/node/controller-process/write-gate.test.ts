@@ -20,7 +20,7 @@ function gated() {
   return { gate, passed, write, move };
 }
 
-test('the gate closes only after the writes under way, and refuses those that it held', async (t) => {
+test('the write gate closes only after the writes in flight have finished, and rejects the writes that it held back', async (t) => {
   const { gate, passed, write } = gated();
   const number = gate.open(7);
   const first = write(number);
@@ -34,7 +34,7 @@ test('the gate closes only after the writes under way, and refuses those that it
   t.deepEqual([await first, ...(await Promise.all(held)), stops], ['written', 'fenced', 'fenced', 1]);
 });
 
-test('a write that does not end keeps the controllers running, and the held writes go on', async (t) => {
+test('when a write does not finish in time, the write gate stays open and releases the held writes', async (t) => {
   const { gate, passed, write, move } = gated();
   const number = gate.open(7);
   void write(number);
@@ -46,7 +46,7 @@ test('a write that does not end keeps the controllers running, and the held writ
   t.is(passed.length, 2);
 });
 
-test('after a second start in one term, writes of the first are refused, and the others carry the term', async (t) => {
+test('after the write gate is opened twice in one term, writes of the first opening are fenced and the others carry the term', async (t) => {
   const { gate, passed, write } = gated();
   const first = gate.open(7);
   const second = gate.open(7);

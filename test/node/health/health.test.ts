@@ -1,4 +1,7 @@
-/** Whole nodes in virtual time: a network that stops working is found by the self-test, and everything acts on the same list. */
+/**
+ * Tests, on full nodes in virtual time, that the self-test detects a broken network and that all components act on the
+ * same list of problems.
+ */
 import test from 'ava';
 import { parseAddressRange } from '#src/api/address-pool.ts';
 import { problemsOf } from '#src/api/node-problems.ts';
@@ -30,7 +33,7 @@ for (const [seed, name] of [
   [1, 'n2'],
   [2, 'a1'],
 ] as const)
-  test(`within a minute every view names the dead network of ${name}, which gets no new Pods until the repair`, async (t) => {
+  test(`a broken Pod network on ${name} is reported everywhere within a minute, and the node gets no new Pods until it is repaired`, async (t) => {
     const stage = await started(seed);
     const get = async <T>(path: string): Promise<T> => (await stage.call('n1', 'GET', path)).body as T;
     const nodes = async (): Promise<Node[]> => (await get<{ items: Node[] }>('/api/v1/nodes')).items;
@@ -80,7 +83,7 @@ for (const [seed, name] of [
     t.false(repaired.status?.conditions?.some(({ type }) => type === 'KontikiProblem'));
   });
 
-test('a node without a leader has that one problem, and none after the leader is back', async (t) => {
+test('a node without a leader reports only that problem, and none once it has a leader again', async (t) => {
   const stage = new Stage({ seed: 3, nodes: 3 });
   await stage.cluster.up();
   await stage.until('three voters', () => stage.members === 'n1 n2 n3', 60_000);
@@ -96,7 +99,7 @@ test('a node without a leader has that one problem, and none after the leader is
   t.deepEqual(stage.status(name)?.problems, []);
 });
 
-test('a blocked node answers for no load balancer, unless all are blocked', (t) => {
+test('a node with a BlocksTraffic problem announces no LoadBalancer address, unless all nodes have one', (t) => {
   const nodeOf = (ip: string, isBlocked: boolean): Node => ({
     metadata: { name: ip },
     status: {

@@ -1,4 +1,7 @@
-/** Two nodes test the network between them and choose their routes, in virtual time. The network is a model; test/e2e/networks has real ones. */
+/**
+ * Tests of two nodes that probe the network between them and choose their routes, in virtual time. The network is a
+ * model; test/e2e/networks uses real ones.
+ */
 import test, { type ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
@@ -40,7 +43,7 @@ async function twoNodes(t: ExecutionContext, carries: { direct: Echo; tunnel: Ec
   nodes.start();
   const running = new Map<string, SelfTests>();
   const routeOf = (name: string): PodRoute => podRoutes(nodes.list(), name)[0]!;
-  /** Each way that Pod traffic has taken, in order. */
+  /** The routes (direct or tunnel) that Pod traffic has used, in order. */
   const ways = ['direct'];
   nodes.onChange(() => {
     if (!nodes.isSynced()) return;
@@ -87,7 +90,7 @@ async function twoNodes(t: ExecutionContext, carries: { direct: Echo; tunnel: Ec
   };
 }
 
-test('where direct routes work, the test passes and no Node is written', async (t) => {
+test('when direct routes work, the network self-test passes and no Node is updated', async (t) => {
   const pair = await twoNodes(t, { direct: 'full', tunnel: 'full' });
   await pair.pass(2 * MINUTE_MS);
   t.like(pair.result(), { result: 'passed', detail: 'packets of 1500 bytes reach the Pod network of b and come back' });
@@ -97,7 +100,7 @@ test('where direct routes work, the test passes and no Node is written', async (
   );
 });
 
-test('where only the tunnel works, both nodes change to it within 10 s and say so', async (t) => {
+test('when only the tunnel works, both nodes switch to it within 10 s and report that', async (t) => {
   const pair = await twoNodes(t, { direct: 'none', tunnel: 'full' });
   await pair.pass(10_000);
   for (const name of ['a', 'b']) t.regex(pair.result(name)?.detail ?? '', /^packets of 1450 .* through the tunnel/);
@@ -109,7 +112,7 @@ for (const [direct, ways] of [
   ['full', ['direct']],
   ['none', ['direct', 'tunnel']],
 ] as const)
-  test(`a node that is away for minutes changes no route and causes no problem: ${ways.at(-1)}`, async (t) => {
+  test(`a node that is down for minutes causes no route change and no network problem (route: ${ways.at(-1)})`, async (t) => {
     const pair = await twoNodes(t, { direct, tunnel: 'full' });
     await pair.pass(MINUTE_MS);
     pair.kill('b');
@@ -120,7 +123,7 @@ for (const [direct, ways] of [
     t.deepEqual([pair.result()?.result, pair.ways], ['passed', [...ways]]);
   });
 
-test('where nothing passes, that is a problem within 20 s, and Pod traffic keeps its route until the network is back', async (t) => {
+test('when neither route works, a problem is reported within 20 s and Pod traffic keeps its route until the network recovers', async (t) => {
   const carries = { direct: 'none' as Echo, tunnel: 'none' as Echo };
   const pair = await twoNodes(t, carries);
   await pair.pass(20_000);
@@ -130,13 +133,13 @@ test('where nothing passes, that is a problem within 20 s, and Pod traffic keeps
   t.deepEqual([pair.ways, pair.problems(), pair.isTrying()], [['direct'], [], false]);
 });
 
-test('where only small packets pass, the problem names the size', async (t) => {
+test('when only small packets get through, the network problem names the failing packet size', async (t) => {
   const pair = await twoNodes(t, { direct: 'small', tunnel: 'small' });
   await pair.pass(20_000);
   t.regex(pair.problems().join(), /small packets get .* none of 1500 bytes: lower the MTU/);
 });
 
-test('when the tunnel is closed and direct routes have begun to work, the nodes change back', async (t) => {
+test('when the tunnel stops working and direct routes work, the nodes switch back to direct routes', async (t) => {
   const carries = { direct: 'none' as Echo, tunnel: 'full' as Echo };
   const pair = await twoNodes(t, carries);
   await pair.pass(MINUTE_MS);
@@ -146,7 +149,7 @@ test('when the tunnel is closed and direct routes have begun to work, the nodes 
   t.deepEqual(describeTunnels(pair.nodes()), []);
 });
 
-test('a node of an earlier release is not measured, and keeps its direct route', async (t) => {
+test('the network self-test skips a node of an earlier release, which keeps its direct route', async (t) => {
   const pair = await twoNodes(t, { direct: 'none', tunnel: 'full' }, { isMixed: true });
   await pair.pass(2 * MINUTE_MS);
   t.is(pair.result()?.result, 'not measured');

@@ -1,4 +1,4 @@
-/** When self-tests run, and when a run on request ends. */
+/** Tests of when self-tests run, and when a requested run finishes. */
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
 import type { TestResult } from '#src/base/ports/dataplane.ts';
@@ -14,7 +14,7 @@ for (const [title, run, endMs] of [
   ['tests that end', () => Promise.resolve({}), 0],
   ['tests that hang', () => new Promise<never>(() => undefined), WAIT_MS],
 ] as const)
-  test(`${title}: the run ends after ${endMs} ms and leaves no timer`, async (t) => {
+  test(`${title}: the requested self-test run ends after ${endMs} ms and leaves no timer`, async (t) => {
     const world = createWorld();
     const clock = world.clock();
     const log = { problems: createProblems(clock) } as Log;
@@ -30,7 +30,7 @@ for (const [title, run, endMs] of [
     t.is(world.nextDueMs(), undefined);
   });
 
-test('a costly test waits for those before it, is retried while it fails, and after its success runs only on request', async (t) => {
+test('a costly self-test waits for earlier tests to pass, is retried while it fails, and after passing runs only on request', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const kind = { part: 'test', effect: '' };

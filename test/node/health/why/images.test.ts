@@ -1,4 +1,7 @@
-/** The advice for failed pulls and starts, by the messages of Docker, containerd and the kubelet. */
+/**
+ * Tests of the advice for failed image pulls and container starts, based on the messages of Docker, containerd and the
+ * kubelet.
+ */
 import test from 'ava';
 import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
 import { isRegistryAway } from '#src/kubelet/images.ts';
@@ -36,12 +39,12 @@ for (const [said, want, isAway] of [
   ['write /var/lib/docker/tmp/x: no space left on device', /free disk space on node n1/, false],
   ['manifest for registry.example.com/team/app:1 not found: manifest unknown', /has no such name or tag/, false],
 ] as const)
-  test(`why an image is missing: ${said.slice(0, 60)}`, (t) => {
+  test(`imageRemedy gives advice for the pull error: ${said.slice(0, 60)}`, (t) => {
     t.regex(imageRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }) ?? '', want);
     t.is(isRegistryAway(said), isAway);
   });
 
-test('an unknown error of a pull gets no advice, also if the name of the image has a telling word', (t) => {
+test('imageRemedy gives no advice for an unknown pull error, even if the image name contains a known error keyword', (t) => {
   for (const said of ['', 'unexpected EOF', 'mkdir /var/lib/docker/tmp: permission denied'])
     t.is(imageRemedy(said, { image, node: 'n1' }), undefined, said);
   t.is(
@@ -65,7 +68,7 @@ for (const [reason, message, want] of [
   ['OOMKilled', '', /^it ran out of memory/],
   ['Error', 'executable file not found', /^`kubectl logs web --previous`/],
 ] as const)
-  test(`why a container does not start: ${reason} ${message}`, (t) => {
+  test(`startRemedy gives advice for a container that does not start: ${reason} ${message}`, (t) => {
     const states = /^(Create|Run)/.test(reason)
       ? { state: { waiting: { reason, message } } }
       : {

@@ -1,4 +1,4 @@
-/** `kontiki net why URL`: what is said of a request, over a table that is made of real objects. */
+/** Tests of how `kontiki net why URL` explains a request, using a routing table built from real objects. */
 import test from 'ava';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -188,7 +188,7 @@ const route = (name: string, parent: string, hostname: string, to: string): Http
   metadata: { name, namespace, uid: name },
   spec: { hostnames: [hostname], parentRefs: [{ name: parent }], rules: [{ backendRefs: [{ name: to, port: 80 }] }] },
 });
-/** The Service that gives a Gateway an address of its own. */
+/** Builds the Service that gives a Gateway its own address. */
 const addressOf = (name: string, ip: string, ports: Record<number, number>): Service => ({
   metadata: { name, namespace, labels: { [`${API}/gateway-name`]: name }, ownerReferences: [{ uid: name } as never] },
   spec: { ports: Object.entries(ports).map(([port, targetPort]) => ({ port: Number(port), targetPort })) },
@@ -214,7 +214,10 @@ const GATEWAYS: Pick<GatewayObjects, 'gateways' | 'httpRoutes' | 'tlsRoutes'> = 
 };
 GATEWAYS.httpRoutes[2]!.spec.parentRefs = [{ name: 'web', sectionName: 'l9' }];
 
-/** With a pool each Gateway has an address; without one they share those of the nodes. */
+/**
+ * Explains a URL. With an address pool each Gateway has its own address; without one, Gateways share the nodes'
+ * addresses.
+ */
 function explainWith(services: Service[], url: string): UrlVerdict {
   const around: Surroundings = {
     services,
@@ -304,7 +307,7 @@ const OF_GATEWAYS: [services: Service[], url: string, passes: boolean, decides: 
   ],
 ];
 for (const [services, url, passes, decides, steps] of OF_GATEWAYS)
-  test(`Gateways ${services.length > 0 ? 'with addresses of their own' : 'at the nodes'}: ${url} ${decides.source}`, (t) => {
+  test(`net why, Gateways ${services.length > 0 ? 'with addresses of their own' : 'at the nodes'}: ${url} is explained as ${decides.source}`, (t) => {
     const verdict = explainWith(services, url);
     t.regex(verdict.decides, decides);
     t.is(verdict.passes, passes);

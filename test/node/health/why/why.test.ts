@@ -1,4 +1,7 @@
-/** What `kontiki why` tells: the chain from the object to the cause, and what helps; with the rights of who asks. */
+/**
+ * Tests of `kontiki why`, which shows the chain from an object to the cause and a remedy, limited by the caller's
+ * permissions.
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -12,7 +15,7 @@ import { definitions as federationKinds } from '#test/scripts/federation/definit
 import { definitions } from '#test/scripts/gateway-api/definitions.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
-/** The least that has the form of one. */
+/** Builds the smallest text that has the form of a PEM block. */
 const pemOf = (label: string): string => `-----BEGIN ${label}-----\nMAA=\n-----END ${label}-----\n`;
 const OLD = pemOf('CERTIFICATE');
 
@@ -75,7 +78,7 @@ const web: KubeObject & { spec: object } = {
   },
 };
 
-test('a Deployment waits for its ReplicaSet, that for a Pod, that for an image: told in this order, the remedy last', async (t) => {
+test('why traces a Deployment through its ReplicaSet and Pod to a failing image pull, and prints the remedy last', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(DEPLOYMENTS, web));
   await c.pass(1_000);
@@ -104,7 +107,7 @@ test('a Deployment waits for its ReplicaSet, that for a Pod, that for an image: 
   );
 });
 
-test('a Pod without a node: the scheduler says who refuses it and why; who may not see nodes learns how many', async (t) => {
+test('why lists the nodes that reject an unscheduled Pod, and only their count for a user who may not read Nodes', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(PODS, { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'big', namespace }, spec }));
   c.said.placement = {
@@ -138,7 +141,7 @@ test('a Pod without a node: the scheduler says who refuses it and why; who may n
   await t.throwsAsync(c.why('deployment/web', ann), { message: /forbidden/ });
 });
 
-test('a claim that does not exist, a type that does not exist, and an object that has all it needs', async (t) => {
+test('why reports a missing claim and an unknown resource type, and nothing for a healthy object', async (t) => {
   const c = await lab();
   const volumes = [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }];
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'db', namespace }, spec: { ...spec, volumes } };
@@ -171,7 +174,7 @@ test('a claim that does not exist, a type that does not exist, and an object tha
   ]);
 });
 
-test('a volume that does not grow, and one that is smaller than its source', async (t) => {
+test('why explains a claim whose expansion is pending and a claim that is smaller than its source', async (t) => {
   const c = await lab();
   const claimOf = (name: string, storage: string, more: object = {}, annotations: Record<string, string> = {}) =>
     c.run(
@@ -223,7 +226,7 @@ test('a volume that does not grow, and one that is smaller than its source', asy
   t.is(found.remedy, 'recreate it with a request of 1Gi');
 });
 
-test('of other kinds: what is missing, and who has to do something', async (t) => {
+test('why names the cause and the remedy for Jobs and other kinds', async (t) => {
   const c = await lab();
   const core = (resource: string) => ({ group: '', version: 'v1', resource });
   const batch = (resource: string) => ({ group: 'batch', version: 'v1', resource });
@@ -299,7 +302,7 @@ test('of other kinds: what is missing, and who has to do something', async (t) =
   }
 });
 
-test('who may see a Deployment, and not what belongs to it, learns no names of that', async (t) => {
+test("why hides the names of a Deployment's dependents from a user who may read only the Deployment", async (t) => {
   const c = await lab();
   await c.run(c.admin.create(DEPLOYMENTS, web));
   await c.pass(1_000);
@@ -323,7 +326,7 @@ test('who may see a Deployment, and not what belongs to it, learns no names of t
   t.true((await causes(ann))?.includes('Deployment web was created'));
 });
 
-test('a Pod that waits for a device: what is missing is named, from the template to the class', async (t) => {
+test('why names what a Pod that waits for a device lacks, from the ResourceClaimTemplate to the DeviceClass', async (t) => {
   const c = await lab();
   const devices = (resource: string) => ({ group: 'resource.k8s.io', version: 'v1', resource });
   const apiVersion = 'resource.k8s.io/v1';
@@ -362,7 +365,7 @@ const ingressTo = (name: string, ingressClassName?: string): KubeObject & { spec
   return { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec: { ingressClassName, rules } };
 };
 
-test('a route waits for its Gateway, that for a correction; then the route waits for a Pod', async (t) => {
+test('why traces an HTTPRoute to its missing or invalid Gateway, and then to a missing Pod', async (t) => {
   const c = await lab();
   const group = 'gateway.networking.k8s.io';
   await c.run(applyFirstObjects(c.admin, definitions(), { isChecked: true }));
@@ -431,7 +434,7 @@ test('a route waits for its Gateway, that for a correction; then the route waits
   t.regex((await c.why('httproute/web')).remedy ?? '', /labels that the Service selects: a=b/);
 });
 
-test('an Ingress waits for its Service, for a Pod behind it, or for the controller of its class', async (t) => {
+test('why traces an Ingress to a missing Service, a missing ready Pod, or a missing IngressClass', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(INGRESSES, ingressTo('none')));
   t.regex((await c.why('ingress/none')).chain[0]?.waitsFor ?? '', /Service none does not exist in namespace default$/);
@@ -456,7 +459,7 @@ test('an Ingress waits for its Service, for a Pod behind it, or for the controll
   t.regex(other.remedy ?? '', /`ingressClassName: kontiki`/);
 });
 
-test('an Ingress with a certificate that has ended waits for a new one', async (t) => {
+test('why reports that an Ingress with an expired certificate needs a new one', async (t) => {
   const c = await lab();
   const data = { 'tls.crt': btoa(OLD), 'tls.key': btoa(pemOf('PRIVATE KEY')) };
   const secret = { metadata: { name: 'tls', namespace }, type: 'kubernetes.io/tls', data } as KubeObject;
@@ -472,7 +475,7 @@ test('an Ingress with a certificate that has ended waits for a new one', async (
   t.is(chain[0]?.waitsFor, 'a new certificate in Secret tls; old has ended');
 });
 
-test('a Pod for a scheduler that is not there waits for it', async (t) => {
+test('why reports that a Pod waits for a scheduler that does not exist', async (t) => {
   const c = await lab();
   const pod = { metadata: { name: 'lonely', namespace }, spec: { ...spec, schedulerName: 'defualt-scheduler' } };
   await c.run(c.admin.create(PODS, pod as KubeObject));
@@ -481,7 +484,7 @@ test('a Pod for a scheduler that is not there waits for it', async (t) => {
   t.regex(remedy ?? '', /schedulerName: default-scheduler/);
 });
 
-test('an object of a federation: the chain goes on in the cluster that holds it up', async (t) => {
+test('why follows a propagated object into the cluster that is blocking it', async (t) => {
   const c = await lab();
   await c.run(applyFirstObjects(c.admin, federationKinds()));
   const metadata = { ...web.metadata, annotations: { [HERE_ANNOTATION]: '{"spec":{"replicas":1}}' } };
@@ -509,7 +512,7 @@ test('an object of a federation: the chain goes on in the cluster that holds it 
   );
 });
 
-test('an evicted Pod is no Pod to wait for: the workload names the eviction, and leads to its replacement', async (t) => {
+test('why reports an evicted Pod on its workload, and follows the replacement Pod instead of the evicted one', async (t) => {
   const c = await lab();
   await c.run(c.admin.create(DEPLOYMENTS, { ...web, spec: { ...web.spec, replicas: 1 } }));
   await c.pass(1_000);
@@ -543,7 +546,7 @@ test('an evicted Pod is no Pod to wait for: the workload names the eviction, and
   t.regex((await c.why('svc/web')).chain[0]?.state ?? '', /1 of 1 Pods/);
 });
 
-test('a failed pull names the pull Secret that is missing, or that holds no login', async (t) => {
+test('why names a pull Secret that is missing or has no credentials when an image pull fails', async (t) => {
   const c = await lab();
   const pod = {
     apiVersion: 'v1',
@@ -563,7 +566,7 @@ test('a failed pull names the pull Secret that is missing, or that holds no logi
   t.regex((await c.why('pod/p')).chain[0]?.waitsFor ?? '', /its pull Secret lgoin has no key \.dockerconfigjson$/);
 });
 
-test('a rolling update that waits for a ReadWriteOnce claim names the old Pod and the strategy Recreate', async (t) => {
+test('why names the old Pod and suggests the Recreate strategy when a rolling update waits for a ReadWriteOnce claim', async (t) => {
   const l = await lab();
   const claim = { accessModes: ['ReadWriteOnce'], storageClassName: '', resources: { requests: { storage: '1Gi' } } };
   const metadata = { name: 'data', namespace };
@@ -590,7 +593,7 @@ test('a rolling update that waits for a ReadWriteOnce claim names the old Pod an
   t.regex(text, /Suggested fix: .*Recreate/);
 });
 
-test('a LoadBalancer Service with a ready Pod waits for its address until it has one', async (t) => {
+test('why reports that a LoadBalancer Service with a ready Pod waits for its address until it has one', async (t) => {
   const c = await lab();
   const services = { group: '', version: 'v1', resource: 'services' };
   const labels = { app: 'front' };
