@@ -1,6 +1,6 @@
 /**
- * Three operators with their usual test suites. All their tests pass under `kontiki run`. On etcd with kube-apiserver, which is
- * what envtest starts, those fail that need a controller or a node.
+ * Runs the ordinary test suites of three operators. All their tests pass under `kontiki run`. On etcd with
+ * kube-apiserver, which is what envtest starts, the tests that need a controller or a node fail.
  */
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
@@ -20,7 +20,7 @@ const hasKubernetes = kubectlPath !== undefined && (onPath('kube-apiserver') ?? 
 
 interface Suite {
   folder: string;
-  /** Finds each test in the output. */
+  /** Parses the name and result of each test from the suite's output. */
   line: (output: string) => { name: string; hasPassed: boolean }[];
 }
 
@@ -39,7 +39,7 @@ const linesOf =
     }));
 
 function resultsOf(t: ExecutionContext, suite: Suite, [program = '', ...args]: string[], env = {}): Promise<Results> {
-  // Go compiles on one core with the settings of the test runner.
+  // With the test runner's environment settings, Go would compile on only one core.
   const options = {
     cwd: join(import.meta.dirname, suite.folder),
     env: { ...process.env, GOMAXPROCS: '', GOGC: '', ...env },
@@ -62,7 +62,7 @@ function compare(t: ExecutionContext, ours: Results, theirs: Results, needContro
 }
 
 needs('Go, kubectl, and kube-apiserver or micromamba', hasKubernetes && onPath('go') !== undefined, { serial: true })(
-  'Go with envtest and webhooks',
+  'the envtest suite of a Go operator with webhooks passes under `kontiki run`',
   async (t) => {
     t.timeout(1_800_000);
     const suite = { folder: 'go', line: linesOf(/^--- (?<result>PASS|FAIL): (?<name>\w+)/gm, 'PASS') };
@@ -110,7 +110,7 @@ needs(
   {
     serial: true,
   },
-)('Python with kopf', (t) =>
+)('the test suite of a Python kopf operator passes under `kontiki run`', (t) =>
   onBoth(t, { folder: 'python', line: linesOf(/^test_(?<name>\w+) .* \.\.\. (?<result>ok|FAIL)$/gm, 'ok') }, [
     join(PYTHON, 'bin/python'),
     ...'-W ignore -m unittest -v'.split(' '),
@@ -118,7 +118,7 @@ needs(
 );
 
 needs('kubectl, and kube-apiserver or micromamba', hasKubernetes, { serial: true })(
-  'TypeScript with the JavaScript client',
+  'the test suite of a TypeScript operator with the JavaScript client passes under `kontiki run`',
   (t) =>
     onBoth(t, { folder: 'typescript', line: linesOf(/^ +(?<result>ok|not ok) \d+ - (?<name>\w+)$/gm, 'ok') }, [
       process.execPath,

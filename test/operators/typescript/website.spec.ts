@@ -1,4 +1,4 @@
-/** An ordinary suite for `node --test`, for the cluster in $KUBECONFIG. Nothing in it knows Kontiki. */
+/** An ordinary `node --test` suite for the cluster in $KUBECONFIG. Nothing in it is specific to Kontiki. */
 import { ok } from 'node:assert';
 import { after, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -16,7 +16,7 @@ export interface Website extends KubernetesObject {
 
 export const WEBSITES = { group: 'example.com', version: 'v1', namespace: 'default', plural: 'websites' };
 
-/** Returns the function that stops it. */
+/** Starts the operator and returns a function that stops it. */
 export async function startOperator(config: KubeConfig): Promise<() => Promise<unknown>> {
   const apps = config.makeApiClient(AppsV1Api);
   const custom = config.makeApiClient(CustomObjectsApi);
@@ -45,7 +45,7 @@ export async function startOperator(config: KubeConfig): Promise<() => Promise<u
   const deployments = makeInformer(config, `/apis/apps/v1/namespaces/${namespace}/deployments`, () =>
     apps.listNamespacedDeployment({ namespace }),
   );
-  // One at a time, or an older status could overwrite a newer one.
+  // Run one reconcile at a time, or an older status could overwrite a newer one.
   let queue = Promise.resolve();
   const enqueue = (work: () => Promise<void>): void => {
     queue = queue.then(work).catch((error: Error) => console.error(error.message));
