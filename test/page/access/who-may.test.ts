@@ -1,4 +1,4 @@
-/** Who may do something, as the page 'Who may …?' answers it. */
+/** Tests of the RBAC lookup behind the dashboard page 'Who may …?'. */
 import test from 'ava';
 import { isMountable, rightsOf, whoMay, whoMayMount, type Roles } from '#src/page/access/who-may.ts';
 
@@ -49,14 +49,14 @@ const cases: [title: string, asked: Partial<typeof question>, who: string[]][] =
   ['a subresource', { resource: 'pods/exec' }, ['ann']],
 ];
 for (const [title, asked, who] of cases)
-  test(`who may read Secrets: ${title}`, (t) => {
+  test(`whoMay lists the subjects that may read Secrets: ${title}`, (t) => {
     t.deepEqual(
       whoMay(roles, { ...question, ...asked }).map(({ subject }) => subject.name),
       who,
     );
   });
 
-test('what may somebody do: by their own bindings, and by those of groups that they are in', (t) => {
+test("a subject's permissions come from its own bindings and from those of its groups", (t) => {
   const reader = { kind: 'ClusterRole', name: 'reader' };
   const all: Roles = {
     ...roles,
@@ -88,7 +88,7 @@ test('what may somebody do: by their own bindings, and by those of groups that t
   ]);
 });
 
-test('a binding may name a ServiceAccount as a user; strangers are told, too', (t) => {
+test('whoMay recognizes a ServiceAccount that is bound as a User, and lists anonymous users too', (t) => {
   const bindings = [
     {
       metadata: { name: 'odd' },
@@ -107,19 +107,19 @@ test('a binding may name a ServiceAccount as a user; strangers are told, too', (
   t.is(rightsOf({ ...roles, bindings }, { kind: 'User', name: 'system:serviceaccount:shop:bot' }).length, 1);
 });
 
-test('a binding in a namespace gives no right on objects that are in none', (t) => {
+test('whoMay ignores RoleBindings for cluster-scoped resources', (t) => {
   const here = roles.bindings.map((one) => ({ ...one, metadata: { ...one.metadata, namespace: 'shop' } }));
   t.deepEqual(whoMay({ ...roles, bindings: here }, { ...question, resource: 'nodes', isEverywhere: true }), []);
   t.is(whoMay({ ...roles, bindings: here }, { ...question, resource: 'nodes' }).length, 1);
 });
 
-test('a role that the user may not read gives a right perhaps', (t) => {
+test('whoMay marks a grant as unsure when the user may not read the bound role', (t) => {
   const [grant] = whoMay({ ...roles, clusterRoles: [], hidden: ['clusterroles'] }, { ...question, namespace: 'shop' });
   t.like(grant, { subject: { name: 'ann' }, isUnsure: true });
   t.deepEqual(whoMay({ ...roles, clusterRoles: [] }, question), []);
 });
 
-test('who may list or watch Secrets reads them, too; and who may make Pods can mount them', (t) => {
+test('subjects that may list or watch Secrets, or create Pods that mount them, are reported as able to read them', (t) => {
   const some: Roles = {
     ...roles,
     clusterRoles: [

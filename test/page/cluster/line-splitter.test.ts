@@ -1,8 +1,8 @@
-/** Streams that the page reads line by line. */
+/** Tests of splitting the dashboard's streams into lines. */
 import test from 'ava';
 import { LineSplitter } from '#src/page/cluster/line-splitter.ts';
 
-test('lines are put together from pieces, and the last one needs no end', (t) => {
+test('LineSplitter joins chunks into lines and keeps an unterminated last line', (t) => {
   const splitter = new LineSplitter();
   t.deepEqual(
     ['a', 'b\nc\n\nd', 'e\n', 'f'].map((piece) => splitter.add(piece)),
@@ -11,7 +11,7 @@ test('lines are put together from pieces, and the last one needs no end', (t) =>
   t.is(splitter.rest, 'f');
 });
 
-test('a line without an end is cut, and what follows it is read', (t) => {
+test('LineSplitter truncates an overlong line and continues with the next one', (t) => {
   const splitter = new LineSplitter(4);
   for (let i = 0; i < 100; i += 1) t.deepEqual(splitter.add('xyz'), []);
   t.is(splitter.rest, 'xyzx');

@@ -1,4 +1,4 @@
-/** What the page does with texts and objects before it writes them. */
+/** Tests of how the dashboard merges objects and diffs texts before writing them. */
 import test from 'ava';
 import { changedLines } from '#src/page/edit/lines.ts';
 import { merge } from '#src/page/edit/merge.ts';
@@ -14,7 +14,7 @@ const base = {
   },
 };
 
-test('two people change different fields, also of containers in one list: both changes stay', (t) => {
+test("merge keeps both users' changes to different fields, even within one container list", (t) => {
   const mine = { spec: { ...base.spec, containers: [{ name: 'a', image: 'a:2' }, base.spec.containers[1]] } };
   const theirs = {
     spec: { ...base.spec, replicas: 3, containers: [base.spec.containers[0], { name: 'b', image: 'b:2' }] },
@@ -34,20 +34,20 @@ test('two people change different fields, also of containers in one list: both c
   });
 });
 
-test('the same field in two ways is a conflict with its name, and mine is proposed', (t) => {
+test('merge reports different changes to the same field as a named conflict and proposes the local value', (t) => {
   const merged = merge<object>(base, { spec: { ...base.spec, replicas: 2 } }, { spec: { ...base.spec, replicas: 3 } });
   t.deepEqual(merged, { object: { spec: { ...base.spec, replicas: 2 } }, conflicts: ['spec.replicas'] });
   const lists = merge<object>(base, { spec: { ...base.spec, args: ['y'] } }, { spec: { ...base.spec, args: ['z'] } });
   t.deepEqual(lists.conflicts, ['spec.args']);
 });
 
-test('a field that one removes is gone, unless the other has changed it', (t) => {
+test("merge applies a field's removal, but reports a conflict if the other side changed that field", (t) => {
   const without = { spec: { replicas: 1, containers: base.spec.containers } };
   t.deepEqual(merge<object>(base, without, base), { object: without, conflicts: [] });
   t.deepEqual(merge<object>(base, without, { spec: { ...base.spec, args: ['z'] } }).conflicts, ['spec.args']);
 });
 
-test('only changed lines are shown, with three equal ones around them', (t) => {
+test('changedLines shows only changed lines, with three lines of context', (t) => {
   const lines = Array.from({ length: 12 }, (_, at) => `line ${at}`);
   const changed = lines.with(6, 'other');
   t.deepEqual(

@@ -1,4 +1,4 @@
-/** Files of the laboratory, as the dashboard opens them in the browser. */
+/** Tests of how the dashboard opens lab result and trace files in the browser. */
 import test from 'ava';
 import { openTexts } from '#src/page/laboratory/opened.ts';
 import { firstStep, statesAt, stepBy, walkOf } from '#src/page/laboratory/walk.ts';
@@ -33,7 +33,7 @@ const resultsWith = (times: readonly number[], members = 3) => ({
 });
 const file = (name: string, value: unknown) => ({ name, text: JSON.stringify(value) });
 
-test('results have their verdict, the values of each variant, and the figures of the command', (t) => {
+test("an opened results file shows its verdict, each variant's values, and the same table as the CLI", (t) => {
   const opened = openTexts([file('results.json', resultsWith([100, 200, 300]))]);
   t.is(opened.kind, 'results');
   if (opened.kind !== 'results') return;
@@ -43,7 +43,7 @@ test('results have their verdict, the values of each variant, and the figures of
   t.deepEqual(figures[1]?.slice(0, 4), ['today', 'failoverMs', 'ms', '200']);
 });
 
-test('two results are compared in pairs of one seed; those of different worlds are refused', (t) => {
+test('two opened results files are compared seed by seed, and results from different worlds are rejected', (t) => {
   const before = file('before.json', resultsWith([100, 200, 300, 150]));
   const opened = openTexts([before, file('after.json', resultsWith([90, 191, 289, 140]))]);
   const rows = opened.kind === 'results' ? opened.results.differences : [];
@@ -83,7 +83,7 @@ const wrong: [title: string, value: unknown, says: RegExp][] = [
   ],
 ];
 for (const [title, value, says] of wrong)
-  test(`a file that cannot be shown is named, with the reason: ${title}`, (t) => {
+  test(`a lab file that cannot be opened is reported with its name and the reason: ${title}`, (t) => {
     t.throws(() => openTexts([{ name: 'x.json', text: JSON.stringify(value) ?? '{' }]), { message: says });
   });
 
@@ -109,7 +109,7 @@ const trace: RunTrace = {
   ],
 };
 
-test('a trace is a time line of roles, and is walked by the keys of the command', (t) => {
+test('an opened trace is shown as a timeline of Raft roles and navigated with the same keys as in the CLI', (t) => {
   const { rows, stretches } = walkOf(trace);
   t.deepEqual(
     stretches.map(({ role, fromMs, toMs }) => [role, fromMs, toMs]),

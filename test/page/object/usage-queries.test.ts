@@ -1,4 +1,4 @@
-/** The charts of the dashboard against the series that a node really makes. */
+/** Tests of the dashboard's usage charts against the metric series that a node really produces. */
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import type { PodStats } from '#src/kubelet/stats/measurements.ts';
@@ -14,7 +14,7 @@ const MB = 1024 ** 2;
 const SECONDS = [0, 30, 60, 90, 120];
 const PODS = ['web-685c5bcdf8-5cnrc', 'web-685c5bcdf8-stq5h', 'web-api-x7k2p', 'db.eu-0', 'dbxeu-0', 'job-2-bcdfg'];
 
-/** Each container uses half a processor and 10 MB. */
+/** Builds a Pod sample in which each container uses half a CPU and 10 MB. */
 const podAt =
   (seconds: number) =>
   (name: string): PodStats =>
@@ -48,7 +48,7 @@ function seriesOfNode(): Series[] {
     emitCadvisor({ ...none, atMs: seconds * 1000, machine, pods: PODS.map(podAt(seconds)) }, figures);
     const ticks = seconds * 100;
     const texts = {
-      // One processor: a quarter for programs, a quarter for the kernel, and the rest idle or waiting.
+      // One CPU: a quarter in user mode, a quarter in the kernel, and the rest idle or waiting.
       '/proc/stat': `cpu0 ${ticks / 4} 0 ${ticks / 4} ${ticks / 4} ${ticks / 4} 0 0 0 0 0\n`,
       '/proc/meminfo': 'MemTotal: 102400 kB\nMemAvailable: 81920 kB\n',
     };
@@ -72,13 +72,13 @@ for (const [kind, name, cores, megabytes] of [
   ['StatefulSet', 'db.eu', 0.5, 10],
   ['Job', 'job', 0.5, 10],
 ] as const)
-  test(`the chart of the ${kind} ${name} shows what it uses`, async (t) => {
+  test(`the usage chart of the ${kind} ${name} shows its CPU and memory use`, async (t) => {
     const queries = usageQueries({ kind, metadata: { name, namespace: 'shop' } });
     const valueOf = async (query: string): Promise<number> => {
       const answer = await evaluate(query, { timeMs: 120_000 }, source, { ...QUERY_LIMITS, clock: createClock() });
       return answer.resultType === 'vector' ? Number(answer.result[0]?.value[1]) : NaN;
     };
-    // A rate has the rounding of Prometheus.
+    // Rates have floating-point rounding errors, as in Prometheus.
     t.is((await valueOf(queries.cores)).toFixed(9), cores.toFixed(9));
     t.is(await valueOf(queries.bytes), megabytes * MB);
   });
