@@ -1,11 +1,11 @@
-/** Clients of a real cluster whose history the simulator's checkers judge. */
+/** Clients of a real cluster. Their history is checked by the simulator's checkers. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FinalState, History, WatchHistory, WriteOperation } from '#src/lab/sim/history.ts';
 import type { Prng } from '#src/lab/sim/random.ts';
 import type { Ring, RingNode } from './nodes.ts';
 
 const PATH = '/api/v1/namespaces/default/configmaps';
-/** Updates go to the newest keys, so that writers meet. */
+/** The number of newest keys that updates go to, so that writers conflict. */
 const HOT_KEYS = 6;
 const STUFF_BYTES = 900_000;
 const WATCH_SILENCE_MS = 3000;
@@ -17,7 +17,7 @@ interface Meta {
 
 export class Clients {
   readonly history: Omit<History, 'finals'> = { writes: [], reads: [], watches: [] };
-  /** Answers that nobody should get. */
+  /** The responses that no client should ever get. */
   readonly wrong: string[] = [];
   readonly #ring: Ring;
   readonly #prng: Prng;
@@ -42,7 +42,7 @@ export class Clients {
     return this.history.writes.filter(({ outcome }) => outcome === 'unknown').length;
   }
 
-  /** Between two requests a client waits for less than `pauseMs`. */
+  /** Starts the clients. Each waits less than `pauseMs` between two requests. */
   start(count: { writers: number; readers: number; watchers: number }, pauseMs: number): void {
     for (let i = 0; i < count.writers; i += 1)
       this.#loop(`writer${i}`, pauseMs, (at, prng) => this.#write(`writer${i}`, at, prng));
@@ -58,7 +58,7 @@ export class Clients {
       while (!this.#stopping) {
         const node = this.#ring.nodes[at];
         if (!node) return;
-        // Who got no answer turns to another node, and so does everybody now and then.
+        // A client switches to another node when it gets no response, and occasionally at random.
         if (!(await act(node, prng)) || prng.chance(0.02)) at = prng.below(this.#ring.nodes.length);
         await sleep(prng.below(pauseMs));
       }
@@ -135,7 +135,7 @@ export class Clients {
     return true;
   }
 
-  /** Big objects, one after another, beside the history: they make a log reach the end of its disk. */
+  /** Writes large objects one after another, outside the checked history, so that a node's log fills its disk. */
   async stuff(at: RingNode, until: () => boolean): Promise<void> {
     const filler = 'x'.repeat(STUFF_BYTES);
     for (let i = 0; !until(); i += 1) {
@@ -143,12 +143,12 @@ export class Clients {
       const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data: { filler, i: String(i) } };
       const { status } = await this.#ring.call(at, 'PUT', `${PATH}/${name}`, { body });
       if (status === 404) await this.#ring.call(at, 'POST', PATH, { body });
-      // Some dozen of them fill what a log has left.
+      // A few dozen such objects fill the log's remaining space.
       await sleep(50);
     }
   }
 
-  /** List, then follow, resuming on other nodes for as long as this run lasts. */
+  /** Lists and then watches, resuming on other nodes for as long as this run lasts. */
   async #watch(client: string): Promise<void> {
     const prng = this.#prng.fork(client);
     const some = (): RingNode => this.#ring.nodes[prng.below(this.#ring.nodes.length)] as RingNode;
@@ -170,7 +170,7 @@ export class Clients {
     }
   }
 
-  /** False when the revision to go on from is compacted away. */
+  /** Follows one watch. Returns false when the revision to resume from has been compacted. */
   async #follow(watch: WatchHistory, at: RingNode): Promise<boolean> {
     const ended = new AbortController();
     let gone = false;
@@ -202,7 +202,7 @@ export class Clients {
     return !gone && status !== 410;
   }
 
-  /** No new operations; one last write that every watcher has to see. */
+  /** Stops issuing operations, then makes one last write that every watcher must see. */
   async finish(withinMs: number): Promise<void> {
     this.#stopping = true;
     const endMs = performance.now() + withinMs;

@@ -1,6 +1,6 @@
 /**
- * Where things end, on real processes: disks without space, and clients that ask for much and read nothing. ring.ts looks for it after its
- * faults, at the same nodes, and test/e2e/second-ring.test.ts judges what was seen.
+ * Probes resource limits on real processes: full disks, and clients that request a lot and read nothing. ring.ts runs
+ * these probes on the same nodes after its faults, and test/e2e/second-ring.test.ts checks the observations.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,24 +10,27 @@ import type { Ring, RingNode } from './nodes.ts';
 const PATH = '/api/v1/namespaces/default/configmaps';
 const LARGE_BYTES = 900_000;
 const LARGE_COUNT = 4;
-/** Of a disk: room for a few segments of the log, its reserve and a snapshot. */
+/** The size of each node's disk: enough for a few log segments, the log's reserve and a snapshot. */
 export const DISK_MB = 160;
 const WITHIN_MS = 180_000;
 const READERS = 12;
 const WATCHERS = 12;
-/** While nobody reads, each large object is written so often. */
+/** How many times each large object is written while the clients are not reading. */
 const ROUNDS = 5;
 
 export interface Limits {
-  /** What a node with a full disk says of itself, and answers. */
+  /** The status and responses of a node whose disk is full. */
   full: { alarms: string[]; ready: boolean | undefined; write: number; writeMs: number; read: number; oldRead: number };
-  /** Writes at the others meanwhile: all of them, and those that were acknowledged. */
+  /** The writes sent to the other nodes in the meantime: the total, and the number acknowledged. */
   others: { asked: number; acknowledged: number };
-  /** With the disks of a majority full: what they still give, and when there is space again. */
+  /** The responses while a majority of the disks is full, and the time to recover once there is space again. */
   most: { oldReads: number[]; write: number; healedMs: number };
-  /** Resident memory of the node that clients do not read from, MB before and after; the slowest write beside them. */
+  /**
+   * For the node whose clients do not read: its resident memory in MB before and after, and the slowest concurrent
+   * write.
+   */
   silent: { beforeMb: number; afterMb: number; slowestMs: number; refused: number };
-  /** Acknowledged names that a node lacks at the end. */
+  /** The names of acknowledged objects that some node lacks at the end. */
   lost: string[];
 }
 
@@ -73,7 +76,7 @@ export class LimitsOf {
       const status = await this.#writeLarge(this.#ring.node(leader), others.asked);
       if (status === 200 || status === 201) others.acknowledged += 1;
       const seen = (await this.#ring.status(victim.name))?.replica.alarms;
-      // Before that it says that the space is nearly gone.
+      // Wait for the log's alarm. Before that, the node only warns that space is running low.
       return seen?.some((alarm) => alarm.startsWith('DISK_FULL: the log')) ? seen : undefined;
     });
     const get = async (path: string): Promise<number> => (await this.#ring.call(victim, 'GET', path)).status;
@@ -91,20 +94,21 @@ export class LimitsOf {
     return { full, others, victim, free };
   }
 
-  /** `victim` has no space already: the leader's follows. */
+  /** Fills the leader's disk as well, after the victim's disk is already full. */
   async #fillMost(freeVictim: () => void): Promise<Limits['most']> {
     const leader = await until('a leader', () => this.#ring.leader());
     const freeLeader = this.#ring.fillDisk(leader);
     let writes = true;
     const more: string[] = [];
-    // New ones each time: a node finds room for the same few again and again, by a snapshot that shortens its log.
+    // Use new objects each time. A node can keep finding space for the same few objects by taking a snapshot that
+    // shortens its log.
     const stuffing = (async () => {
       for (let i = 0; writes; i += 1) {
         more.push(`more-${i}`);
         await this.#writeLarge(this.#ring.node(leader), i, `more-${i}`);
       }
     })();
-    // The third may lead on, and commits nothing.
+    // The third node may remain the leader, but cannot commit anything.
     await until('a majority without space', async () => {
       const states = await Promise.all(this.#ring.nodes.map(({ name }) => this.#ring.status(name)));
       const full = states.filter((state) =>
@@ -131,7 +135,7 @@ export class LimitsOf {
     return { oldReads, write, healedMs };
   }
 
-  /** A client that sends a request and reads nothing of the answer. */
+  /** Opens a client that sends a request and never reads the response. */
   #ask(at: RingNode, path: string): Promise<TLSSocket> {
     const { authorityPem: ca, certificatePem: cert, privateKeyPem: key } = this.#ring.admin!;
     return new Promise((resolve, reject) => {

@@ -9,9 +9,12 @@ import { stringify } from 'yaml';
 import { startProxy, Ways } from './proxy.ts';
 
 const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
-/** Small, so that filling it is quick; room for the log's segments, its reserve and two snapshots. */
+/**
+ * The size of each node's disk. It is small so that it fills quickly, yet holds the log's segments, its reserve and two
+ * snapshots.
+ */
 const DISK_MB = 512;
-/** Of a first start on a busy machine. */
+/** The time limit for a cluster's first start on a busy machine. */
 const UP_MS = 180_000;
 
 export interface Admin {
@@ -26,7 +29,7 @@ export interface RingNode {
   peerPort: number;
   directory: string;
   child: ChildProcess | undefined;
-  /** Exits that nobody asked for. */
+  /** The node's unexpected exits. */
   deaths: string[];
 }
 
@@ -49,13 +52,13 @@ export class Ring {
   readonly nodes: RingNode[];
   readonly ways = new Ways();
   admin: Admin | undefined;
-  /** Answers that no fault explains. */
+  /** The responses that no injected fault explains. */
   readonly mistakes: string[] = [];
   readonly #directory: string;
   readonly #basePort: number;
   readonly #servers: { close: () => void }[] = [];
   #agent: Agent | undefined;
-  /** Disks of their own, with an end, where the kernel lets us. */
+  /** Whether each node has its own disk of limited size, which requires the kernel's permission. */
   readonly smallDisks: boolean;
   readonly #diskMb: number;
 
@@ -116,7 +119,7 @@ export class Ring {
       peer: { host: '127.0.0.1', port: node.peerPort, advertise: `127.0.0.1:${this.#basePort + 200 + index}` },
       ...(joinAt ? { join: joinAt } : {}),
       runtime: 'process',
-      // Nobody asks for metrics here, and nodes start again and again.
+      // Telemetry is off, because nothing here reads metrics and nodes restart often.
       telemetry: false,
       hostShare: { index, count: this.nodes.length },
       times: {
@@ -143,12 +146,12 @@ export class Ring {
       if (node.child !== child) return;
       node.child = undefined;
       node.deaths.push(`${name} ended with ${signal ?? code}`);
-      // A supervisor starts it again.
+      // Restart the node, as a supervisor would.
       setTimeout(() => this.start(name), 500).unref();
     });
   }
 
-  /** kill -9; `start` brings it back. */
+  /** Kills a node with SIGKILL. `start` restarts it. */
   async kill(name: string): Promise<void> {
     const node = this.node(name);
     const { child } = node;
@@ -164,7 +167,7 @@ export class Ring {
     this.node(name).child?.kill(signal);
   }
 
-  /** To the last byte. Returns what gives the space back. */
+  /** Fills a node's disk to the last byte. Returns a function that frees the space. */
   fillDisk(name: string): () => void {
     const path = join(this.node(name).directory, 'filler');
     const file = openSync(path, 'w');
@@ -173,14 +176,14 @@ export class Ring {
       try {
         for (let i = 0; i < 4096; i += 1) writeSync(file, block);
       } catch {
-        // Full for blocks of this size: go on with smaller ones.
+        // No block of this size fits any more, so continue with smaller ones.
       }
     }
     closeSync(file);
     return () => rmSync(path, { force: true });
   }
 
-  /** What a node wrote to its log. */
+  /** Returns the content of a node's log file. */
   logOf(name: string): string {
     return readFileSync(join(this.#directory, `${name}.log`), 'utf8');
   }
@@ -214,7 +217,7 @@ export class Ring {
         },
         (response) => {
           const chunks: Buffer[] = [];
-          // A watch that is refused gets one Status, not events.
+          // A rejected watch gets one Status object instead of events.
           const isStream = onData !== undefined && response.statusCode === 200;
           response.on('data', (chunk: Buffer) => (isStream ? onData(chunk.toString()) : chunks.push(chunk)));
           response.on('error', nothing);
@@ -229,12 +232,12 @@ export class Ring {
                 body: text === '' ? undefined : (JSON.parse(text) as unknown),
               });
             } catch {
-              nothing(); // Cut off in the middle.
+              nothing(); // The response was cut off midway.
             }
           });
         },
       );
-      // Also while the connection is being made: a stopped process accepts and never answers.
+      // The timeout also covers connecting, because a stopped process accepts connections but never responds.
       if (!onData) sent.setTimeout(timeoutMs, () => sent.destroy());
       sent.on('error', nothing);
       sent.on('close', nothing);
@@ -255,7 +258,7 @@ export class Ring {
     return undefined;
   }
 
-  /** Every node is ready, all vote, all have applied the same. */
+  /** Waits until every node is ready, is a voter, and has applied the same entries. */
   async ready(withinMs: number): Promise<void> {
     const endMs = performance.now() + withinMs;
     let seen: (StatusAnswer | undefined)[] = [];

@@ -1,22 +1,25 @@
 /**
- * A TCP proxy in front of one node's peer port, with faults by source: every connection knows
- * which node's process dialled it (from /proc), so that pairs can be cut, in one direction too.
+ * A fault-injecting TCP proxy in front of one node's peer port. It finds the node that dialled each connection from
+ * /proc, so that faults can apply to a pair of nodes, even in only one direction.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 
-/** What happens to bytes between two nodes. `hole` swallows silently, as a cut cable does; `cut` resets and refuses. */
+/**
+ * The fault state of the path from one node to another. `hole` drops bytes silently, like a cut cable; `cut` resets and
+ * refuses connections.
+ */
 export interface Way {
   state: 'open' | 'hole' | 'cut';
   delayMs: number;
-  /** Flip a bit in the next bytes, once. */
+  /** Whether to flip one bit in the next bytes, once. */
   corrupt: boolean;
 }
 
 export const OPEN: Way = { state: 'open', delayMs: 0, corrupt: false };
 
-/** Every way between nodes, by `from>to`. */
+/** The fault state of every path between nodes, keyed by `from>to`. */
 export class Ways {
   readonly #ways = new Map<string, Way>();
   readonly #links = new Set<{ nodes: [string, string]; end: () => void }>();
@@ -33,7 +36,8 @@ export class Ways {
 
   healAll(): void {
     this.#ways.clear();
-    // What was swallowed is missing in the stream: such a connection cannot go on, as after a long cut.
+    // Close all connections. Dropped bytes are missing from their streams, so they cannot continue, as after a long
+    // outage.
     for (const link of [...this.#links]) link.end();
   }
 
@@ -49,7 +53,7 @@ export class Ways {
   }
 }
 
-/** The pid that holds the socket whose local port is `port`, among `pids`. */
+/** Returns the pid among `pids` that owns the socket with the local port `port`. */
 function ownerOf(port: number, pids: readonly number[]): number | undefined {
   const hex = port.toString(16).toUpperCase().padStart(4, '0');
   const line = readFileSync('/proc/net/tcp', 'utf8')
@@ -61,7 +65,7 @@ function ownerOf(port: number, pids: readonly number[]): number | undefined {
     try {
       return readdirSync(`/proc/${pid}/fd`).some((fd) => readlinkSync(`/proc/${pid}/fd/${fd}`) === `socket:[${inode}]`);
     } catch {
-      return false; // It has just ended.
+      return false; // The process has just exited.
     }
   });
 }
@@ -71,7 +75,7 @@ export interface ProxyOptions {
   listen: number;
   target: number;
   ways: Ways;
-  /** Live processes by node. */
+  /** Returns the pid of each running node, keyed by node name. */
   pids: () => Map<string, number>;
 }
 
@@ -126,7 +130,7 @@ async function carry(from: Socket, to: Socket, way: () => Way, corrupt: () => bo
       const bytes = chunk as Buffer;
       const { state, delayMs } = way();
       if (delayMs > 0) await sleep(delayMs * (0.5 + Math.random()));
-      // Swallowed: everything behind it in this stream is of no use, so nothing more is carried at all.
+      // Once bytes are dropped, the rest of this stream is useless, so forward nothing more.
       if (state === 'hole' || way().state === 'hole') {
         for await (const lost of from) void lost;
         return;
@@ -136,6 +140,6 @@ async function carry(from: Socket, to: Socket, way: () => Way, corrupt: () => bo
     }
     to.end();
   } catch {
-    to.destroy(); // The other end was cut off.
+    to.destroy(); // The other end of the connection was closed.
   }
 }

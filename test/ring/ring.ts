@@ -1,9 +1,10 @@
 /**
- * The second ring: real processes, real sockets and disks under faults, judged by the checkers
- * of the simulator. What the simulator cannot know (the kernel, TLS, the drivers) is met here.
+ * The second ring of fault testing, after the simulator: real processes, sockets and disks under faults, checked by the
+ * simulator's checkers. It covers what the simulator cannot: the kernel, TLS and the drivers.
  *   node test/ring/ring.ts [--seed N] [--seconds N] [--nodes N] [--pause MS] [--limits]
- * With `--limits` full disks and silent clients follow the faults (limits.ts). Prints one line of JSON; exit code 1 when the history is
- * not that of one correct store. As root it mounts a small tmpfs for each node (inside a mount namespace of its caller) for full disks.
+ * With `--limits`, full disks and clients that do not read follow the faults (limits.ts). Prints one line of JSON, and
+ * exits with code 1 when the history is not that of one correct store. As root it mounts a small tmpfs for each node
+ * (inside its caller's mount namespace) to simulate full disks.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,16 +17,16 @@ import { Clients } from './clients.ts';
 import { DISK_MB, LimitsOf, type Limits } from './limits.ts';
 import { Ring } from './nodes.ts';
 
-/** Generous: a busy machine is slow, not wrong. */
+/** The time allowed for recovery. It is generous, because slowness on a busy machine is not a failure. */
 const RECOVERY_MS = 180_000;
-/** Of a client between two requests: less, so that the nodes always have work. */
+/** The default maximum pause of a client between two requests. It is short, so that the nodes always have work. */
 const PAUSE_MS = 10;
-/** A run that is shorter leaves full disks to `--limits`: among the faults they take longest. */
+/** Runs shorter than this leave full disks to `--limits`, because that fault takes the longest. */
 const SHORT_SECONDS = 60;
 const kinds = ['kill', 'stop', 'hole', 'one-way', 'cut', 'slow', 'corrupt', 'full-disk', 'kill-two'] as const;
 type Kind = (typeof kinds)[number];
 
-/** Begin a fault at `victim`; what is returned ends it. */
+/** Starts a fault on `victim` and returns a function that ends it. */
 async function begin(ring: Ring, kind: Kind, victim: string, prng: Prng): Promise<() => Promise<void> | void> {
   const others = ring.nodes.map(({ name }) => name).filter((name) => name !== victim);
   const other = others[prng.below(others.length)] ?? victim;
@@ -113,9 +114,9 @@ async function main(): Promise<number> {
     await noteTerms();
     clients.start({ writers: 6, readers: 3, watchers: 2 }, Number(values.pause ?? PAUSE_MS));
     const endMs = performance.now() + seconds * 1000;
-    // Every kind in turn, in an order of the seed's.
+    // The fault kinds still to inject. Every kind is used in turn, in an order that the seed decides.
     let left: Kind[] = [];
-    // A short run, too, sees its leader die.
+    // The first fault kills the leader, so that even a short run sees its leader die.
     let isFirst = true;
     while (performance.now() < endMs) {
       if (left.length === 0) left = possible.slice();
@@ -163,7 +164,7 @@ async function main(): Promise<number> {
     writes: writes.length,
     terms: terms.size,
     faultsByKind,
-    /** Nodes that noticed that their disk was full, as their logs tell. */
+    /** The number of nodes whose logs show that they noticed a full disk. */
     full: ring.nodes.filter(({ name }) => ring.logOf(name).includes('the disk is full')).length,
     deaths: ring.nodes.flatMap((node) => node.deaths),
     violations,
