@@ -1,4 +1,6 @@
-/** Writes docs/reference/lifecycles.md anew from the machines and tables of states: `npx node test/scripts/charts.ts`. */
+/**
+ * Regenerates docs/reference/lifecycles.md from the state machines and state tables: `npx node test/scripts/charts.ts`.
+ */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { lifecyclesPage } from '#test/support/lifecycles-page.ts';

@@ -1,4 +1,7 @@
-/** Writes docs/reference/commands.md anew from what `--help` tells and the examples beside it: `npx node test/scripts/commands.ts`. */
+/**
+ * Regenerates docs/reference/commands.md from the `--help` texts and their examples: `npx node
+ * test/scripts/commands.ts`.
+ */
 import { writeFileSync } from 'node:fs';
 import { commandsPage } from '#test/support/commands-page.ts';
 

@@ -1,5 +1,5 @@
 /**
- * Writes the section "Conformance" of docs/reference/conformance.md anew from test/compat/conformance/table.ts:
+ * Regenerates the section "Conformance" of docs/reference/conformance.md from test/compat/conformance/table.ts:
  * `npx node test/scripts/conformance.ts && npx oxfmt docs/reference/conformance.md`.
  */
 import { render } from '#test/compat/conformance/table.ts';

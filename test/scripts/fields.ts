@@ -1,4 +1,7 @@
-/** Writes the section "Fields" of docs/reference/fields.md anew from the tables of src/api/effects/: `npx node test/scripts/fields.ts`. */
+/**
+ * Regenerates the section "Fields" of docs/reference/fields.md from the tables of src/api/effects/: `npx node
+ * test/scripts/fields.ts`.
+ */
 import { fieldsPart } from '#src/api/effects/page.ts';
 import { writePart } from '#test/support/page-part.ts';
 

@@ -1,22 +1,31 @@
 /**
- * Which files can notice a change: those that load the changed file or name it, directly or through others. What is only a type is
- * left out, for `tsc` judges that.
+ * Finds the files that a change can affect: those that import or name the changed file, directly or indirectly.
+ * Type-only imports are ignored, because `tsc` checks those.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
 
 const FOLDERS = ['src', 'actors', 'test', 'cluster-config', 'docs', '.build', '.ci'];
 const IS_SOURCE = /\.(?:ts|tsx|js|mjs)$/;
-/** A part that starts the program as a process of its own does not load it. */
+/**
+ * The program's entry file. Code in src/ that names it only starts it as a separate process, so that does not count as
+ * an import.
+ */
 const PROGRAM = 'src/main.ts';
 
 export interface Imports {
   tests: string[];
-  /** Each file that can notice a change of one of `changed`, with the number of steps to the nearest of them. */
+  /**
+   * Returns each file that a change to one of `changed` can affect, with its import distance to the nearest changed
+   * file.
+   */
   noticing(changed: Iterable<string>): Map<string, number>;
 }
 
-/** Paths are relative to `root`, in and out. What lies in no folder of `folders` is not looked at. */
+/**
+ * Reads the import graph of the files in `folders`; other files are ignored. All paths, given and returned, are
+ * relative to `root`.
+ */
 export function readImports(root: string, folders: readonly string[] = FOLDERS): Imports {
   const files = new Set<string>();
   const filesIn = new Map<string, string[]>();
@@ -37,7 +46,7 @@ export function readImports(root: string, folders: readonly string[] = FOLDERS):
     tests: [...files].filter((file) => file.endsWith('.test.ts')),
     noticing(changed) {
       const steps = new Map([...changed].map((file) => [file, 0]));
-      // The loop also comes to what is added meanwhile: all at one step, then all at two.
+      // The loop also visits entries added during iteration, which makes this a breadth-first search.
       for (const [file, step] of steps)
         for (const user of usersOf.get(file) ?? []) if (!steps.has(user)) steps.set(user, step + 1);
       return steps;
@@ -56,7 +65,10 @@ interface Tree {
   filesIn: ReadonlyMap<string, readonly string[]>;
 }
 
-/** What stands in quotes: `'./NAME'`, `'#src/NAME'`, `'docs/PAGE'`, or a folder such as `'../fixtures/'`. */
+/**
+ * Returns the files that a source names in quotes: `'./NAME'`, `'#src/NAME'`, `'docs/PAGE'`, or a folder such as
+ * `'../fixtures/'`.
+ */
 function namedBy(file: string, source: string, { files, filesIn }: Tree): Set<string> {
   const named = new Set<string>();
   const code = source.replace(/^(?:import|export) type [^;]*;/gm, '').replace(/\/\*.*?\*\//gs, '');
@@ -66,7 +78,7 @@ function namedBy(file: string, source: string, { files, filesIn }: Tree): Set<st
     const places = name.startsWith('#') ? [name.slice(1)] : [join(dirname(file), name), normalize(name)];
     for (const place of places) {
       if (files.has(place)) named.add(place);
-      // The program itself reads no sources that way.
+      // A named folder stands for its files, except that code in src/ never reads source files through a folder name.
       for (const within of filesIn.get(place.replace(/\/$/, '')) ?? [])
         if (!file.startsWith('src/') || !IS_SOURCE.test(within)) named.add(within);
     }

@@ -16,7 +16,7 @@ type Tool = (name: 'gcc-12' | 'as' | 'objcopy', flags: string, ...files: string[
 
 interface Recipe {
   target: 'x86_64' | 'aarch64';
-  /** Leaves the result in the file `out`. */
+  /** Builds the machine code into the file `out`. */
   build(tool: Tool, folder: string): void;
 }
 
@@ -32,7 +32,7 @@ const libatomic = (target: Recipe['target'], flags: string): Recipe => ({
   },
 });
 
-/** By the file that stores the result. */
+/** The build recipes, keyed by the file that stores the result. */
 const RECIPES = {
   '.build/atomic.b64': libatomic('x86_64', '-mcx16'),
   '.build/atomic-arm64.b64': libatomic('aarch64', '-mno-outline-atomics -Wl,-z,norelro'),

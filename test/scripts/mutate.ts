@@ -1,12 +1,15 @@
 /**
- * Judges `kontiki sim --search` by mistakes that a program makes: it drops a condition, flips a comparison or skips a call.
+ * Mutation testing for `kontiki sim --search`. Each generated mutant drops a condition, flips a comparison or skips a
+ * call, and the search must detect it.
  *   node test/scripts/mutate.ts run PATH... [--seed 1] [--count 30] [--seconds 20] [--from 1] [--to N] [--again] [--skip-coverage]
  *   node test/scripts/mutate.ts list PATH... [--seed 1] [--count 30]     the sample, without a search
- *   node test/scripts/mutate.ts one ID... [--seed 1] [--seconds 20]      searches for single mistakes
+ *   node test/scripts/mutate.ts one ID... [--seed 1] [--seconds 20]      searches for single mutants
  *   node test/scripts/mutate.ts lines PATH... [--seed 1] [--seconds 20]  the lines that no world executes
- * The checkout is not changed. Verdicts are kept in .cache/mutate, so `run` continues where it stopped; `--again` repeats the survivors.
- * `run` first measures which code the worlds execute, and spends no time on mistakes elsewhere. For a small sample `--skip-coverage` is quicker.
- * mutate/harmless.json has the survivors that break no guarantee, each with its reason (model-labelled).
+ * The checkout is not changed. Verdicts are cached in .cache/mutate, so `run` continues where it stopped; `--again`
+ * repeats the survivors.
+ * `run` first measures which code the worlds execute, and skips mutants elsewhere. For a small sample `--skip-coverage`
+ * is quicker.
+ * mutate/harmless.json lists the survivors that break no guarantee, each with its reason (model-labelled).
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +18,10 @@ import { CACHE, casePathOf, Execution, judge, sourceOf, type Verdict } from './m
 import { diffOf, mistakesIn, shuffled, statementsIn, type Mistake } from './mutate/mistakes.ts';
 import { filesIn, OUTSIDE, worldsOf } from './mutate/scope.ts';
 
-/** V8 runs slower while it counts. With more time, code that a plain search reaches is not taken for unexecuted. */
+/**
+ * V8 runs slower while it collects coverage. The extra time keeps code that a normal search reaches from being reported
+ * as unexecuted.
+ */
 const COVERAGE_TIME_FACTOR = 2;
 const HARMLESS = JSON.parse(sourceOf('test/scripts/mutate/harmless.json')) as Record<string, string>;
 
@@ -126,7 +132,7 @@ function lines(): void {
   console.log(`no world executes ${unexecuted} of ${total} lines with statements`);
 }
 
-/** Joins neighbours among `all`, as in `3-9, 14`. */
+/** Formats the chosen lines as spans, joining lines that are adjacent in `all`, as in `3-9, 14`. */
 function spansOf(all: readonly number[], chosen: ReadonlySet<number>): string {
   const spans: number[][] = [];
   for (const [at, line] of all.entries()) {

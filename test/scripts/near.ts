@@ -1,8 +1,9 @@
 /**
- * Judges a change in two minutes: the test files that can notice it, beside types, lint and format.
- *   npm run test:near             what differs from the merge base with main, with what is not committed
- *   npm run test:near -- COMMIT   what differs from that commit
- * It names the files that it leaves out. The exit code is 1 for a failure, and 2 if tests had to be stopped without a result.
+ * Checks a change in two minutes by running the test files that it can affect, along with type, lint and format checks.
+ *   npm run test:near             changes since the merge base with main, including uncommitted ones
+ *   npm run test:near -- COMMIT   changes since that commit
+ * It lists the files that it skips. The exit code is 1 for a failure, and 2 if tests had to be stopped without a
+ * result.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,37 +16,45 @@ import type { FileResult } from '../../.ci/results.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const RESULTS = join(ROOT, '.cache/near.json');
-/** The least that each test file took here: at other times the machine was busy. */
+/**
+ * The file with each test file's shortest duration on this machine. Longer durations only mean that the machine was
+ * busy.
+ */
 const SECONDS = join(ROOT, '.cache/test-seconds.json');
 
 /** When tests still run after this time, they are stopped. */
 const STOP_AFTER_SECONDS = 110;
-/** What is chosen is meant to end earlier: no estimate is exact. */
+/** The time budget for choosing tests. It is below the stop time, because the estimates are inexact. */
 const TEST_SECONDS = 70;
-/** As many files run at once (ava.config.js). */
+/** The number of test files that run concurrently (ava.config.js). */
 const AT_ONCE = availableParallelism() + 2;
-/** To start a process and load what a test file imports. */
+/** The time needed to start a process and load a test file's imports. */
 const LOAD_SECONDS = 2;
-/** Of a file that has not run here yet. */
+/** The assumed duration of a test file that has not run on this machine yet. */
 const SECONDS_UNKNOWN = 3;
 const SECONDS_SIMULATED = 20;
-/** One that took longer has its chance all the same: it may run alone, and it may be the nearest. */
+/**
+ * The cap on a file's estimated duration. A slower file can still be chosen, because it may run alone and may be the
+ * nearest to the change.
+ */
 const SECONDS_MAX = 40;
-/** How a test file says that it plays whole nodes or many replicas. */
+/** Matches the imports that show that a test file simulates full nodes or many replicas. */
 const SIMULATED = /\/stage\.ts|node-seeds|sim\/(?:cluster|consensus|rehearsal|run|sites\/run)\.ts/;
 
-/** So near to the change a test says most about it: it runs before all others, for the time may end early. */
+/**
+ * Tests within this import distance of the change are the most informative, so they run first in case time runs out.
+ */
 const NEXT_STEPS = 2;
 
-/** Every test can notice a change of these. */
+/** Files whose change can affect every test. */
 const EVERYWHERE = ['package.json', 'package-lock.json', 'ava.config.js', 'test/support/finish.ts'];
-/** These look at all files: that paths and names in pages and comments are right. */
+/** The tests that read all files, to check the paths and names in documentation and comments. */
 const LOOKS_EVERYWHERE = 'test/docs/';
 
 export interface Choice {
-  /** Those next to the change, then the others; of each the longest first. */
+  /** The test files to run: those nearest to the change, then the others, each group longest first. */
   run: string[];
-  /** Why files that can notice the change do not run. */
+  /** The affected test files that are skipped, with the reasons. */
   left: Map<string, string[]>;
 }
 
@@ -57,7 +66,7 @@ export interface Change {
   read: (file: string) => string;
 }
 
-/** The nearest files first, as many as the time allows. */
+/** Chooses the test files nearest to the change, as many as the time budget allows. */
 export function choose({ changed, imports, tests, secondsOf, read }: Change): Choice {
   const steps = imports.noticing(changed);
   const isEverywhere = changed.some((file) => EVERYWHERE.includes(file));
@@ -88,14 +97,14 @@ export function choose({ changed, imports, tests, secondsOf, read }: Change): Ch
 
 const git = (...args: string[]): string => execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).trim();
 
-/** The commit to compare with: the one that is named, or where this branch left main. */
+/** Returns the commit to compare with: the named one, or else the merge base with main. */
 function baseOf(commit: string | undefined): string {
   if (commit !== undefined) return git('rev-parse', '--verify', `${commit}^{commit}`);
   for (const main of ['main', 'origin/main']) {
     try {
       return git('merge-base', 'HEAD', main);
     } catch {
-      // A clone may lack that name.
+      // A clone may not have that branch name.
     }
   }
   return git('rev-parse', 'HEAD');
@@ -106,12 +115,12 @@ const linesOf = (text: string): string[] => text.split('\n').filter((line) => li
 const readSeconds = (): Record<string, number> =>
   existsSync(SECONDS) ? (JSON.parse(readFileSync(SECONDS, 'utf8')) as Record<string, number>) : {};
 
-/** Runs beside the tests; what it says is shown when it has ended. */
+/** Runs a checker concurrently with the tests. Its output is shown after it exits. */
 async function check(name: string, args: string[]): Promise<{ name: string; output: string; isGood: boolean }> {
   const child = spawn(join(ROOT, 'node_modules/.bin', name), args, {
     cwd: ROOT,
     stdio: ['ignore', 'pipe', 'pipe'],
-    // Go programs that end before memory matters.
+    // Turn off garbage collection: these Go programs exit before memory matters.
     env: { ...process.env, GOGC: 'off', GOMEMLIMIT: '3GiB' },
   });
   let output = '';
@@ -121,7 +130,7 @@ async function check(name: string, args: string[]): Promise<{ name: string; outp
   return { name, output, isGood: status === 0 };
 }
 
-/** The results of the files that came to their end. */
+/** Runs the test files and returns the results of those that finished. */
 async function runTests(files: string[]): Promise<{ results: FileResult[]; isGood: boolean }> {
   if (files.length === 0) return { results: [], isGood: true };
   rmSync(RESULTS, { force: true });

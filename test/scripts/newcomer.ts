@@ -1,7 +1,10 @@
 /**
- * What a newcomer wants from the dashboard, done by clicking what they would find, with the clicks and the seconds that it takes:
- * `node test/scripts/newcomer.ts [FOLDER]` prints the figures, and puts a picture of each end into the folder. Needs Chromium. On two cores
- * that ten times as much other work kept busy, beside what k9s and Headlamp offer for it by their documentation and sources:
+ * Performs a newcomer's typical dashboard tasks by clicking, and measures the clicks and seconds that each takes. `node
+ * test/scripts/newcomer.ts [FOLDER]` prints the figures and saves a screenshot of each task's end in the folder. Needs
+ * Chromium.
+ *
+ * These figures are from two cores that were loaded with ten times as much other work. The last columns show what k9s
+ * and Headlamp offer, according to their documentation and sources.
  *
  *   Task                                Clicks   Seconds   k9s                                    Headlamp
  *   find why a Pod does not start            1       2.9   `d` describes it, `l` shows its log    its page lists conditions and Events
@@ -47,7 +50,10 @@ subjects: [{ kind: User, name: ann, apiGroup: rbac.authorization.k8s.io }]
 `;
 const EXAMPLE = 'cluster-config/examples/hello.yaml';
 
-/** A hand on the mouse that counts. Typing is not counted, and the keys of a dialog that opens with the right field are not clicks. */
+/**
+ * A simulated mouse that counts clicks. Typing is not counted, nor are key presses in a dialog that opens with the
+ * right field focused.
+ */
 export class Hand {
   clicks = 0;
   waitedMs = 0;
@@ -57,7 +63,7 @@ export class Hand {
     this.page = page;
   }
 
-  /** Clicks, and waits until the page shows what the person looks for next. */
+  /** Clicks, and waits until the page shows the element that the user needs next. */
   async click(what: Locator, until: Locator): Promise<void> {
     await what.waitFor();
     this.clicks += 1;
@@ -83,7 +89,7 @@ export interface Wish {
   fulfil: (hand: Hand) => Promise<void>;
 }
 
-/** The menu of a phone would cost one more. */
+/** Returns a link in the main menu. On a phone, opening the menu would cost one more click. */
 const menu = (page: Page, name: string): Locator =>
   page.getByRole('navigation', { name: 'Main' }).getByRole('link', { name, exact: true });
 
@@ -112,7 +118,7 @@ export const WISHES: readonly Wish[] = [
       const { page } = hand;
       const at = page.locator('input[type=datetime-local]');
       await hand.click(menu(page, 'Time'), at);
-      // Of this cluster's short life, a moment when its first Pods were there.
+      // Pick a moment in this cluster's short history at which its first Pods existed.
       const moment = await page.evaluate(() => {
         const ms = Date.now() - new Date().getTimezoneOffset() * 60_000;
         return new Date(ms - 4_000).toISOString().slice(0, 19);

@@ -1,6 +1,6 @@
 /**
- * Writes src/api/objects/ anew from the table of type facts: `npx node test/scripts/objects.ts`.
- * A kind that is to be served is added to FILES; test/api/documents.test.ts fails while the files and this differ.
+ * Regenerates src/api/objects/ from the table of type schemas: `npx node test/scripts/objects.ts`.
+ * To serve a new kind, add it to FILES. test/api/documents.test.ts fails while the generated files are out of date.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -8,9 +8,12 @@ import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
 
 const META = 'io.k8s.apimachinery.pkg.apis.meta.v1';
 
-/** Types by file in src/api/objects. A type stands in the first file that needs it; the later ones import it. */
+/**
+ * The types of each file in src/api/objects. A type is declared in the first file that needs it, and later files import
+ * it.
+ */
 const FILES: Record<string, readonly string[]> = {
-  // What kinds of every group name and select others with.
+  // The reference and selector types that kinds of every group use.
   'reference.ts': [
     `${META}.LabelSelector`,
     `${META}.Condition`,
@@ -102,7 +105,7 @@ const FILES: Record<string, readonly string[]> = {
 
 const OBJECT_META = `${META}.ObjectMeta`;
 
-/** Two groups use the name; the one that came first keeps it. */
+/** Types whose name is used by two API groups. The group that had the name first keeps it. */
 const RENAMED: Record<string, string> = {
   'io.k8s.api.events.v1.Event': 'EventsV1Event',
   'io.k8s.api.events.v1.EventSeries': 'EventsV1EventSeries',
@@ -136,7 +139,7 @@ function fieldLine(field: FieldFacts, isKind: boolean): string {
     map: `Record<string, ${value}>`,
     mapOfLists: `Record<string, ${item}[]>`,
   };
-  // Objects in hand always have metadata, whatever the type allows.
+  // Objects in the program always have metadata, even though the API type makes it optional.
   const present = (field.required && !field.omitEmpty) || (isKind && field.type === OBJECT_META);
   return `  ${field.name}${present ? '' : '?'}: ${types[field.shape]};`;
 }
@@ -145,20 +148,20 @@ function interfaceOf(typeName: string): string {
   const { fields, byName } = typeOf(typeName);
   const isKind = byName.has('kind') && byName.has('metadata');
   const lines = fields.map((field) => fieldLine(field, isKind));
-  // TypeMeta has the kind first, people the version.
+  // TypeMeta lists kind first, but manifests usually list apiVersion first.
   if (isKind) lines.splice(0, 2, '  apiVersion?: string;', '  kind?: string;');
   const head = `export interface ${interfaceName(typeName)} {`;
   return lines.length === 0 ? `${head}}` : [head, ...lines, '}'].join('\n');
 }
 
-/** Each type before what it is made of, once. */
+/** Records each type once, before the types of its fields. */
 function visit(typeName: string, seen: Map<string, string>, file: string): void {
   if (seen.has(typeName) || typeName === OBJECT_META || findType(typeName) === undefined) return;
   seen.set(typeName, file);
   for (const field of typeOf(typeName).fields) visit(field.type, seen, file);
 }
 
-/** The imports of a file: what it uses of the files before it, and the shape of metadata. */
+/** Returns the import lines of a file: the types that it uses from earlier files, and the metadata type. */
 function importsOf(file: string, types: readonly string[], homes: ReadonlyMap<string, string>): string[] {
   const used = new Map<string, Set<string>>();
   for (const field of types.flatMap((name) => typeOf(name).fields)) {
@@ -176,7 +179,7 @@ function importLine(path: string, names: string[]): string {
   return line.length <= 120 ? line : `import type {\n${names.map((name) => `  ${name},\n`).join('')}} from '${path}';`;
 }
 
-/** The text of each file. */
+/** Returns the generated source text of each file. */
 export function objectsSources(): Map<string, string> {
   const homes = new Map<string, string>();
   const sources = new Map<string, string>();

@@ -1,4 +1,4 @@
-/** Remove what end-to-end runs that have died left behind; .ci/run calls it at its end. */
+/** Removes the leftovers of end-to-end runs that have died. .ci/run calls this script at its end. */
 import { reap } from '#test/support/reap.ts';
 
 reap();

@@ -1,6 +1,7 @@
 /**
- * Writes the fixture by which `npm test` guards each rule without a real server: one request for each different refusal in a recording
- * of `test/kubernetes/requests/compare.ts --record FOLDER`. Run `node test/scripts/refusals.ts FOLDER`.
+ * Writes the fixture with which `npm test` checks each validation rule without a real server. It has one request for
+ * each distinct rejection in a recording of `test/kubernetes/requests/compare.ts --record FOLDER`. Run `node
+ * test/scripts/refusals.ts FOLDER`.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +10,10 @@ import type { Json } from '#test/kubernetes/requests/case.ts';
 import { REFUSALS, type Recorded } from '#test/kubernetes/requests/in-process.ts';
 
 const SETS = ['two-fields', 'combinations', 'pod-combinations', 'schemas', 'wrong-values', 'changes', 'wrong-statuses'];
-/** These answers depend on controllers, or on the volume of the ServiceAccount token. A server in the test's process has neither. */
+/**
+ * Matches the cases whose responses depend on controllers or on the ServiceAccount token volume. An in-process server
+ * has neither.
+ */
 const NEEDS_CLUSTER =
   /^wrong status of v1 ReplicationController|^changes of v1 Pod\b.* spec\.volumes becomes|^changes of \S+ ClusterRole:/;
 

@@ -1,13 +1,14 @@
 /**
- * Writes the pictures of README.md and docs/dashboard.md anew, from a cluster of its own: `node test/scripts/screenshots.ts`. Needs Chromium.
+ * Regenerates the screenshots of README.md and docs/dashboard.md from a temporary cluster: `node
+ * test/scripts/screenshots.ts`. Needs Chromium.
  */
 import { fileURLToPath } from 'node:url';
 import { dashboardLab, goTo, openDashboard } from '#test/support/dashboard.ts';
 
 const FOLDER = fileURLToPath(new URL('../../docs/', import.meta.url));
-/** Those that need no container engine. */
+/** The example manifests that need no container engine. */
 const EXAMPLES = ['hello', 'nightly-backup'].map((name) => `cluster-config/examples/${name}.yaml`);
-/** What goes wrong in every cluster once. */
+/** Manifests with the typical failures that every cluster has at some point. */
 const TROUBLES = `
 apiVersion: apps/v1
 kind: Deployment
@@ -36,7 +37,7 @@ spec:
   podSelector: { matchLabels: { app: hello } }
   ingress: [{ from: [{ podSelector: { matchLabels: { app: api } } }], ports: [{ port: 8080 }] }]
 `;
-/** Containers restart, and Pods find their nodes. */
+/** The time to wait for containers to restart and Pods to be scheduled. */
 const SETTLE_MS = 25_000;
 const DRAW_MS = 4_000;
 

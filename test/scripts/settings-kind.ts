@@ -1,7 +1,8 @@
 /**
- * Writes cluster-config/manifests/settings.jsonl: the kind that has the settings of the whole cluster, and its only object. Run it after
- * a change of the tables here: `node test/scripts/settings-kind.ts`. The schema has names, types and what `kubectl explain` says; values
- * are judged by SETTINGS_CHECKS (src/node/shared-parts.ts), which know more and say it better.
+ * Writes cluster-config/manifests/settings.jsonl: the CRD for the cluster-wide settings, and its only object. Run it
+ * after a change to the tables here: `node test/scripts/settings-kind.ts`. The schema has names, types and the
+ * descriptions for `kubectl explain`. Values are validated by SETTINGS_CHECKS (src/node/shared-parts.ts), which have
+ * more context and give better messages.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -23,7 +24,7 @@ const mapOf = (description: string, values: JsonSchema): JsonSchema => ({
   description,
   additionalProperties: values,
 });
-/** A value that may be of several types. */
+/** Builds the schema of a value that may have several types. */
 const free = (description: string): JsonSchema => ({ description, 'x-kubernetes-preserve-unknown-fields': true });
 const TEXT: JsonSchema = { type: 'string' };
 const texts = (description: string): JsonSchema => list(description, TEXT);
@@ -189,7 +190,7 @@ const object: KubeObject & { spec: object } = {
   ...empty,
   metadata: {
     name: SETTINGS_NAME,
-    // Without it, the first `kubectl apply` warns.
+    // Without this annotation, the first `kubectl apply` prints a warning.
     annotations: {
       'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify({
         ...empty,
@@ -201,7 +202,7 @@ const object: KubeObject & { spec: object } = {
   spec: {},
 };
 
-/** In this order: the second is of the kind that the first defines. */
+/** The CRD and its object, in this order because the object's kind must be defined first. */
 export const OBJECTS: readonly KubeObject[] = [definition, object];
 
 export const fileText = (): string => OBJECTS.map((one) => `${JSON.stringify(one)}\n`).join('');

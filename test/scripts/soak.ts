@@ -1,5 +1,5 @@
 /**
- * A soak: `kontiki sim --tier consensus` again and again with fresh seeds, and what came of it.
+ * A soak test: runs `kontiki sim --tier consensus` repeatedly with new seeds, and summarizes the results.
  *   node test/scripts/soak.ts run DIRECTORY --until 21:30 [--profile hostile] [--seed 600000000] [--minutes 4]
  *   node test/scripts/soak.ts sum DIRECTORY [DIRECTORY ...]   totals, faults and failures as tables
  * Run it at the lowest priority (`nice -n 19`), once for each core.
@@ -12,9 +12,12 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 
 const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
-/** A run takes some thousands of seeds at the most. */
+/** The range of seeds reserved for each run. A run uses at most a few thousand. */
 const SEEDS_OF_A_RUN = 100_000;
-/** What a simulated cluster needs for some ms dies young: a fifth less CPU. */
+/**
+ * A large young generation lets the simulator's short-lived objects be collected cheaply, which saves a fifth of the
+ * CPU time.
+ */
 const NODE_FLAGS = ['--min-semi-space-size=64', '--max-semi-space-size=64'];
 
 interface Report {

@@ -1,7 +1,9 @@
 /**
- * Lists the transitions of the machines that no story and no simulation takes: `npx node test/scripts/transitions.ts [SEEDS]`.
- * It plays the recorded stories of test/kubernetes, the life of every kind, and SEEDS hostile seeds of whole nodes (default 4).
- * test/actors/machines/ has a test for each of those, too.
+ * Lists the state machine transitions that no scenario and no simulation takes: `npx node test/scripts/transitions.ts
+ * [SEEDS]`.
+ * It runs the recorded scenarios of test/kubernetes, the lifecycle of every kind, and SEEDS hostile seeds of full nodes
+ * (default 4).
+ * test/actors/machines/ also has a test for each of the listed transitions.
  */
 import type { AnyActorScope, AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { containerMachine } from '#actors/container/container.ts';

@@ -23,7 +23,7 @@ interface Row {
   annotations?: Record<string, string>;
   schema: { spec: JsonSchema; status?: JsonSchema };
   columns: PrinterColumn[];
-  /** The one that is stored comes first. All have the same schema. */
+  /** The API versions, storage version first. All have the same schema. */
   versions: string[];
 }
 
@@ -116,7 +116,7 @@ const TABLE: Row[] = [
     plural: 'clusterproperties',
     categories: ['multicluster'],
     scope: 'Cluster',
-    // The API server demands it of groups that belong to Kubernetes.
+    // The API server requires this annotation on CRDs in Kubernetes' own API groups.
     annotations: { 'api-approved.kubernetes.io': 'https://github.com/kubernetes/enhancements/pull/3084' },
     schema: PROPERTY,
     columns: [column('value', '.spec.value'), column('age', '.metadata.creationTimestamp', { type: 'date' })],
@@ -130,7 +130,7 @@ function definitionOf(row: Row): KubeObject & { spec: object } {
     apiVersion: { type: 'string' },
     kind: { type: 'string' },
     metadata: { type: 'object' },
-    // An export needs no fields.
+    // A ServiceExport needs no fields, so its spec is optional.
     [kind === 'ServiceExport' ? 'spec' : 'spec!']: schema.spec,
     ...(schema.status === undefined ? {} : { status: schema.status }),
   });

@@ -1,4 +1,7 @@
-/** The schemas of policies: the fields of Karmada 1.18, with a rule for each that is not acted on, so that it is refused by name. */
+/**
+ * The schemas of propagation and override policies. They have the fields of Karmada 1.18, with a validation rule for
+ * each unsupported field so that it is rejected by name.
+ */
 import type { JsonSchema, ValidationRule } from '#src/api/custom/schema.ts';
 import { by, int, oneOf, record } from '../gateway-api/parts.ts';
 
@@ -12,7 +15,7 @@ export const many = (items: JsonSchema, more: Partial<JsonSchema> = {}): JsonSch
   ...more,
 });
 
-/** A field that is known and not acted on. */
+/** Builds a rule that rejects a field that Karmada has but Kontiki does not support. */
 const unsupported = (field: string, instead: string): ValidationRule => ({
   rule: `!has(self.${field})`,
   message: `${field} is not supported: ${instead}`,
@@ -67,7 +70,7 @@ const REPLICAS = record({
   }),
 });
 
-/** One for each field. */
+/** The maximum number of spread constraints: one for each field to spread by. */
 const SPREADS_MAX = 5;
 
 const GROUPED = record({ groupByLabelKey: TEXT });

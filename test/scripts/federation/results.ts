@@ -1,4 +1,4 @@
-/** The schemas of what the federation tells: its clusters, bindings and imported Services. */
+/** The schemas of the objects that the federation reports its state in: clusters, bindings and imported Services. */
 import type { JsonSchema } from '#src/api/custom/schema.ts';
 import { int, keyed, oneOf, record } from '../gateway-api/parts.ts';
 import { many, TEXT, TEXTS } from './policies.ts';
@@ -24,7 +24,7 @@ const CONDITIONS = keyed(
   ),
 );
 
-/** A cluster's own labels are those of its object, which people may set. */
+/** The Cluster schema. A cluster's labels are the labels of its Cluster object, which users may set. */
 export const CLUSTER = {
   spec: record({
     id: TEXT,
@@ -84,7 +84,7 @@ export const EXPORT = {
   status: record({ conditions: CONDITIONS }),
 };
 
-/** A Service has an address for each family of addresses. */
+/** A Service has at most one address per IP family. */
 const FAMILIES_MAX = 2;
 const few = (items: JsonSchema): JsonSchema => many(items, { maxItems: FAMILIES_MAX });
 

@@ -12,16 +12,19 @@ import { GROUP, record } from './parts.ts';
 import { GRPC, HTTP, PLAIN, TLS } from './routes.ts';
 
 export const FILE = fileURLToPath(new URL('../../../cluster-config/manifests/gateway-api.jsonl', import.meta.url));
-/** Programs read there which release of Gateway API they find. */
+/** The CRDs' annotations, from which clients read the installed release of Gateway API. */
 const ANNOTATIONS = {
   'api-approved.kubernetes.io': 'https://github.com/kubernetes-sigs/gateway-api/pull/4530',
   'gateway.networking.k8s.io/bundle-version': 'v1.6.1',
   'gateway.networking.k8s.io/channel': 'standard',
-  // Tells them from those that users have installed (src/server/registry/first-objects.ts).
+  // Distinguishes the built-in CRDs from those that users have installed (src/server/registry/first-objects.ts).
   'kontiki/given': 'true',
 };
 
-/** Only the mark is ours: who installs a release of Gateway API by server-side apply or Helm takes over the rest without a conflict. */
+/**
+ * Kontiki owns only its marker annotation, so that a user who installs a Gateway API release by server-side apply or
+ * Helm takes over the other fields without a conflict.
+ */
 const MANAGED_FIELDS = [
   {
     manager: 'kontiki',
@@ -40,7 +43,7 @@ interface Row {
   labels?: Record<string, string>;
   schema: { spec: JsonSchema; status?: JsonSchema };
   columns: PrinterColumn[];
-  /** The one that is stored comes first. All have the same schema. */
+  /** The API versions, storage version first. All have the same schema. */
   versions: string[];
 }
 
@@ -161,7 +164,10 @@ function definitionOf(row: Row): KubeObject & { spec: object } {
 
 export const definitions = (): KubeObject[] => TABLE.map(definitionOf);
 
-/** A line for each, since they are read by machines and long texts cost a starting cluster time. */
+/**
+ * Returns the file's text, with one compact line per CRD. Only programs read it, and a longer text would slow a
+ * cluster's start.
+ */
 export const fileText = (): string =>
   definitions()
     .map((one) => `${JSON.stringify(one)}\n`)

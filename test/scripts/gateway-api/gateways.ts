@@ -136,7 +136,7 @@ const ADDRESSES = list(
   ),
 );
 
-/** Of labels and annotations: `example.com/name`, or without a prefix. */
+/** The pattern of a label or annotation key: `example.com/name`, or a name without a prefix. */
 const QUALIFIED = String.raw`^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?([A-Za-z0-9][-A-Za-z0-9_.]{0,61})?[A-Za-z0-9]$`;
 const KEYS = [
   rule('keys are names such as example.com/name', `self.all(key, key.matches('${QUALIFIED}'))`),
@@ -207,7 +207,7 @@ export const GATEWAY = {
   ),
 };
 
-/** Further listeners of a Gateway, as others than its owner write them. */
+/** The schema of ListenerSet, with which users other than a Gateway's owner add listeners to it. */
 export const LISTENER_SET = {
   spec: record({
     'parentRef!': record({

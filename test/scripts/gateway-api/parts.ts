@@ -22,7 +22,7 @@ export const int = (minimum?: number, maximum?: number): JsonSchema => ({
 });
 export const by = (schema: JsonSchema, value: unknown): JsonSchema => ({ ...schema, default: value });
 
-/** A name that ends with `!` is required. */
+/** Builds an object schema. A member whose name ends with `!` is required. */
 export function record(members: Record<string, JsonSchema>, ...rules: ValidationRule[]): JsonSchema {
   const required = Object.keys(members).filter((name) => name.endsWith('!'));
   return {
@@ -36,7 +36,7 @@ export function record(members: Record<string, JsonSchema>, ...rules: Validation
 const checked = (rules: ValidationRule[]): JsonSchema =>
   rules.length === 0 ? {} : { 'x-kubernetes-validations': rules };
 
-/** `size`: the fewest (absent: none) and the most. */
+/** Builds an array schema. `size` is the maximum number of items, or a pair of minimum and maximum. */
 export function list(items: JsonSchema, size: [number, number] | number, ...rules: ValidationRule[]): JsonSchema {
   const [minItems, maxItems] = typeof size === 'number' ? [undefined, size] : size;
   return {
@@ -73,7 +73,7 @@ export const HEADER = text(1, 256, HEADER_NAME);
 export const OPTIONS: JsonSchema = { type: 'object', maxProperties: 16, additionalProperties: text(0, 4096) };
 export const ADDRESS_TYPE = by(text(1, 253, `^Hostname|IPAddress|NamedAddress|${DOMAIN_PREFIXED}`), 'IPAddress');
 
-/** What an address of type IPAddress must look like. */
+/** The format constraint for an address of type IPAddress. */
 export const IS_ADDRESS: Pick<JsonSchema, 'oneOf'> = {
   oneOf: [
     { properties: { type: { enum: ['IPAddress'] }, value: { anyOf: [{ format: 'ipv4' }, { format: 'ipv6' }] } } },
@@ -114,7 +114,7 @@ export const conditions = (minItems?: number): JsonSchema =>
     maxItems: 8,
   });
 
-/** What an object says before its controller has seen it. */
+/** Builds the default conditions that an object has before its controller has seen it. */
 export const pending = (...types: string[]): object[] =>
   types.map((type) => ({
     type,
@@ -124,13 +124,16 @@ export const pending = (...types: string[]): object[] =>
     lastTransitionTime: '1970-01-01T00:00:00Z',
   }));
 
-/** The field of `one` as a text, '' where it is not set. A word that CEL reserves is written with underscores. */
+/**
+ * Returns a CEL expression for a field of `one` as a string, or '' if it is unset. A reserved word of CEL is escaped
+ * with underscores.
+ */
 function field(one: string, name: string): string {
   const path = `${one}.${name === 'namespace' ? '__namespace__' : name}`;
   return `(has(${path}) ? ${path} : '')`;
 }
 
-/** Entries for one object must name different parts of it. */
+/** Builds rules that require references to the same object to name different sections of it. */
 export function apart(what: string, keys: string[]): ValidationRule[] {
   const isSame = keys.map((key) => `${field('a', key)} == ${field('b', key)}`).join(' && ');
   const one = field('a', 'sectionName');

@@ -193,7 +193,7 @@ const HTTP_RULE = record(
   ),
 );
 
-/** Of a whole route. */
+/** The limit on matches across all rules of a route. */
 const FEW_MATCHES = rule(
   'at most 128 matches over all rules',
   'self.map(one, has(one.matches) ? one.matches.size() : 0).sum() <= 128',
@@ -255,7 +255,7 @@ const BACKENDS = record({
   'backendRefs!': list(record({ ...BACKEND, weight: WEIGHT }, SERVICE_PORT), [1, 16]),
 });
 
-/** TCPRoute and UDPRoute: their clients name no host. */
+/** The schema of TCPRoute and UDPRoute. They have no hostnames, because their clients send none. */
 export const PLAIN = { spec: spec({ 'rules!': list(BACKENDS, [1, 1]) }), status: STATUS };
 
 export const TLS = {

@@ -1,4 +1,4 @@
-/** Runs trials (trial.ts), and says whether the search finds a mistake and which code its worlds execute. */
+/** Runs trials (trial.ts), and reports whether the search detects a mutant and which code its worlds execute. */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -9,9 +9,12 @@ import type { Job, Ranges, TrialResult } from './trial.ts';
 
 export const CACHE = join(ROOT, '.cache/mutate');
 const FOLDERS = ['src/consensus', 'src/volumes'];
-/** A mistake that leaks memory ends its own process, and not the machine. */
+/** The heap limit makes a mutant that leaks memory crash its own process instead of exhausting the machine. */
 const NODE_FLAGS = ['--max-old-space-size=2048', '--disable-warning=ExperimentalWarning'];
-/** The watchdog ends a trial that computes without end. This limit, in seconds of the wall clock for each of the job's, ends one that waits. */
+/**
+ * The wall-clock seconds allowed per second of the job. This limit stops a trial that waits forever; the watchdog stops
+ * one that computes forever.
+ */
 const WALL_SECONDS_FACTOR = 100;
 const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
 
@@ -23,7 +26,7 @@ export interface Effort {
 export interface Verdict {
   outcome: 'found' | 'survived' | 'not executed';
   seconds: number;
-  /** What was broken. */
+  /** The guarantee that was broken. */
   how?: string;
 }
 
@@ -31,7 +34,10 @@ export const sourceOf = (file: string): string => readFileSync(join(ROOT, file),
 export const casePathOf = (name: string): string =>
   join(CACHE, `${name.split('#').at(-1)!.replace('/', '-')}.case.json`);
 
-/** Throws when the finding does not need the mistake: the product or a world is at fault then, and no score means anything. */
+/**
+ * Searches for a violation with the mutant applied. Throws if the finding also occurs without the mutant, because then
+ * the product or a world has a bug and the score is meaningless.
+ */
 export function judge(mistake: Mistake, worlds: readonly string[], effort: Effort): Verdict {
   const job = { ...effort, worlds, casePath: casePathOf(mistake.id) };
   const result = run({ ...job, mistake });
@@ -42,7 +48,7 @@ export function judge(mistake: Mistake, worlds: readonly string[], effort: Effor
   return { outcome: 'found', seconds, how: `${broken.rule}: ${broken.message.split('\n')[0]}` };
 }
 
-/** The code that each world executes. A world is measured when it is first asked for, and again after the sources have changed. */
+/** The code that each world executes. A world is measured on first use, and again after the sources have changed. */
 export class Execution {
   readonly #effort: Effort;
   readonly #byWorld = new Map<string, Record<string, Ranges>>();
@@ -91,7 +97,7 @@ function run(job: Job): TrialResult | { crash: string } {
     { encoding: 'utf8', maxBuffer: OUTPUT_BYTES_MAX, timeout: 1000 * WALL_SECONDS_FACTOR * job.seconds },
   );
   if (error !== undefined) throw error;
-  // V8 aborts when its heap is full. Any other signal came from outside, and says nothing about the mistake.
+  // V8 aborts when its heap is full. Any other signal came from outside and says nothing about the mutant.
   if (signal !== null && signal !== 'SIGABRT') throw new Error(`a trial was ended by ${signal}`);
   if (status === 0) return JSON.parse(stdout.trimEnd().split('\n').at(-1)!) as TrialResult;
   if (/^SyntaxError/m.test(stderr)) throw new Error(`a trial does not compile:\n${stderr}`);

@@ -1,6 +1,7 @@
 /**
- * Lists the mechanical mistakes that can be made in a source file, and draws a sample of them. Node strips types without moving any other
- * character, so an offset is the same in the source, in what acorn (AVA's parser) reads, and in what V8 reports as executed.
+ * Lists the mutants (`Mistake`) that can be generated for a source file, and draws a sample of them. Node strips types
+ * without moving any other character, so an offset is the same in the source, in the text that acorn (AVA's parser)
+ * reads, and in V8's coverage data.
  */
 import { createHash } from 'node:crypto';
 import { stripTypeScriptTypes } from 'node:module';
@@ -9,7 +10,7 @@ import { fullAncestor } from 'acorn-walk';
 
 export type Kind = 'drop-condition' | 'flip-comparison' | 'skip-call';
 
-/** Replaces the characters from `start` up to `end`. */
+/** An edit that replaces the characters from `start` up to `end`. */
 export interface Edit {
   start: number;
   end: number;
@@ -17,7 +18,7 @@ export interface Edit {
 }
 
 export interface Mistake extends Edit {
-  /** `FILE#HASH`. It stays the same while the file changes in other places. */
+  /** The mutant's id, `FILE#HASH`. It stays the same when other parts of the file change. */
   id: string;
   file: string;
   line: number;
@@ -33,9 +34,11 @@ const OPPOSITES: Readonly<Record<string, string>> = {
   '>=': '<',
 };
 const EXITS = new Set(['ReturnStatement', 'ThrowStatement', 'ContinueStatement', 'BreakStatement']);
-/** Calls that only report. Without an assertion, a log line or a mark, correct code does the same. */
+/**
+ * Matches calls that only report. Correct code behaves the same without an assertion, a log line or a coverage mark.
+ */
 const REPORTS = /(?:^|[.#])(?:assert|mark|log\??\.(?:debug|info|warn|error))$/;
-/** The table of planted bugs in a `safeguards.ts`. */
+/** Matches the name of the table of planted bugs in a `safeguards.ts`. */
 const PLANTED = /MISTAKES$/;
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
@@ -64,7 +67,10 @@ export function mistakesIn(file: string, source: string): Mistake[] {
   return mistakes.sort((a, b) => a.start - b.start);
 }
 
-/** The order follows from the seed and the ids, so a sample changes little when the sources change. */
+/**
+ * Shuffles the mutants. The order depends only on the seed and the ids, so a sample changes little when the sources
+ * change.
+ */
 export function shuffled(mistakes: readonly Mistake[], seed: number): Mistake[] {
   return mistakes
     .map((mistake) => ({ mistake, rank: sha256(`${seed}/${mistake.id}`) }))
@@ -72,7 +78,7 @@ export function shuffled(mistakes: readonly Mistake[], seed: number): Mistake[] 
     .map(({ mistake }) => mistake);
 }
 
-/** The start of each statement inside a function. */
+/** Returns the position of each statement inside a function. */
 export function statementsIn(source: string): { offset: number; line: number }[] {
   const code = stripTypeScriptTypes(source);
   const statements: { offset: number; line: number }[] = [];
@@ -88,7 +94,7 @@ export function statementsIn(source: string): { offset: number; line: number }[]
   return statements.sort((a, b) => a.offset - b.offset);
 }
 
-/** The changed lines, before and after. */
+/** Returns the lines that an edit changes, before and after. */
 export function diffOf(source: string, edit: Edit): string {
   const from = source.lastIndexOf('\n', edit.start) + 1;
   const to = source.indexOf('\n', edit.end);
@@ -111,7 +117,7 @@ function editsOf(node: AnyNode, code: string): (Edit & { kind: Kind })[] {
     return operands.map((operand) => dropped(operand, node.operator === '&&'));
   }
   if (node.type === 'IfStatement' && node.test.type !== 'LogicalExpression') {
-    // A forgotten guard never leaves the function or loop; any other branch is taken without its condition.
+    // Simulate a forgotten condition: an early exit is never taken, and any other branch is always taken.
     const last = node.consequent.type === 'BlockStatement' ? node.consequent.body.at(-1) : node.consequent;
     return [dropped(node.test, !EXITS.has(last?.type ?? ''))];
   }
@@ -125,7 +131,7 @@ function editsOf(node: AnyNode, code: string): (Edit & { kind: Kind })[] {
     : [{ kind: 'skip-call', start: node.start, end: node.end, text: ';' }];
 }
 
-/** The called function, if the statement is nothing but a call. */
+/** Returns the called function if the statement is only a call. */
 function calleeOf(node: AnyNode, code: string): string | undefined {
   if (node.type !== 'ExpressionStatement') return undefined;
   let inner: AnyNode = node.expression;
@@ -145,7 +151,7 @@ function onlyReports(node: AnyNode, code: string): boolean {
 const isPlanted = (node: AnyNode, code: string): boolean =>
   node.type === 'VariableDeclarator' && PLANTED.test(code.slice(node.id.start, node.id.end).trim());
 
-/** A condition in a template only chooses the words of a message. */
+/** Whether a node is exempt from mutation. A condition in a template literal only chooses the wording of a message. */
 const isExempt = (node: AnyNode, code: string): boolean =>
   node.type === 'TemplateLiteral' || isPlanted(node, code) || onlyReports(node, code);
 

@@ -1,11 +1,13 @@
-/** The files in which mistakes are made, and the worlds of the search that have to find them. Paths are relative to the checkout. */
+/**
+ * The files that are mutated, and the search worlds that must detect their mutants. Paths are relative to the checkout.
+ */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 
-/** The first matching prefix counts. */
+/** The search worlds for each path prefix. The first matching prefix wins. */
 const WORLDS_BY_PREFIX: Readonly<Record<string, readonly string[]>> = {
   'src/consensus/raft/': ['core', 'replicas'],
   'src/consensus/store/': ['store', 'replicas'],
@@ -42,7 +44,7 @@ export function worldsOf(file: string): readonly string[] {
   return WORLDS_BY_PREFIX[prefix]!;
 }
 
-/** The source files in these folders or files, those that are outside included. */
+/** Lists the source files under these paths, including those in OUTSIDE. */
 export function filesIn(paths: readonly string[]): string[] {
   const files = paths.flatMap((path) =>
     statSync(join(ROOT, path)).isDirectory()

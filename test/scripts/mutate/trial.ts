@@ -1,6 +1,7 @@
 /**
- * The process of one trial: `node trial.ts JOB`. It loads the simulator, with the mistake made in memory, and searches or replays.
- * Its last line of output is the result. The mistake may crash or hang this process, so mutate.ts never runs it itself.
+ * The process of one trial: `node trial.ts JOB`. It loads the simulator with the mutant applied in memory, and then
+ * searches or replays. Its last line of output is the result. The mutant may crash or hang this process, so mutate.ts
+ * never runs a trial in its own process.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
@@ -18,11 +19,11 @@ export interface Job {
   seed: number;
   seconds: number;
   mistake?: Mistake;
-  /** Records which code of these files is executed. */
+  /** The files whose code coverage is recorded. */
   covers?: readonly string[];
-  /** The file for the finding. */
+  /** The file in which the finding is saved. */
   casePath: string;
-  /** Plays the finding in that file in place of a search. */
+  /** Whether to replay the finding in `casePath` instead of searching. */
   replays?: boolean;
 }
 

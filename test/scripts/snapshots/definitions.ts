@@ -13,10 +13,13 @@ import { oneOf, record, rule } from '../gateway-api/parts.ts';
 export const FILE = fileURLToPath(new URL('../../../cluster-config/manifests/volume-snapshots.jsonl', import.meta.url));
 const ANNOTATIONS = {
   'api-approved.kubernetes.io': 'https://github.com/kubernetes-csi/external-snapshotter/pull/814',
-  // Tells them from those that users have installed (src/server/registry/first-objects.ts).
+  // Distinguishes the built-in CRDs from those that users have installed (src/server/registry/first-objects.ts).
   'kontiki/given': 'true',
 };
-/** Only the mark is ours: who installs definitions of their own by server-side apply or Helm takes over the rest without a conflict. */
+/**
+ * Kontiki owns only its marker annotation, so that a user who installs their own CRDs by server-side apply or Helm
+ * takes over the other fields without a conflict.
+ */
 const MANAGED_FIELDS = [
   {
     manager: 'kontiki',
@@ -43,7 +46,7 @@ const fixed = (name: string): JsonSchema => ({
   ...TEXT,
   'x-kubernetes-validations': [rule(`${name} cannot be changed`, 'self == oldSelf')],
 });
-/** Two members of which there is one, for good. */
+/** Builds a schema in which exactly one of two fields is set and cannot be changed later. */
 const either = (one: string, other: string): JsonSchema =>
   record(
     { [one]: fixed(one), [other]: fixed(other) },
@@ -180,7 +183,7 @@ function definitionOf({ kind, shortNames, scope, schema, columns }: Row): KubeOb
 
 export const definitions = (): KubeObject[] => TABLE.map(definitionOf);
 
-/** A line for each, as in the manifest of Gateway API. */
+/** Returns the file's text, with one line per CRD, as in the Gateway API manifest. */
 export const fileText = (): string =>
   definitions()
     .map((one) => `${JSON.stringify(one)}\n`)
