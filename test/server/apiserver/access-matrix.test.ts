@@ -1,6 +1,6 @@
 /**
- * Who may do what, at the HTTP edge: each identity by each request, and odd paths and headers, by which nobody gets more than by the
- * plain ones.
+ * Tests of authorization at the HTTP edge: every identity against every request, and unusual paths and headers, which
+ * must grant no more than the plain ones.
  */
 import test from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -15,7 +15,7 @@ import { core, object, pod, PODS } from '../registry/admission/support.ts';
 const RBAC = 'rbac.authorization.k8s.io';
 const HERE = '/api/v1/namespaces/default';
 const ROLES = `/apis/${RBAC}/v1/namespaces/default`;
-/** Stands in the only Secret: an answer that contains it has let something through. */
+/** The value in the only Secret. A response that contains it has leaked the Secret. */
 const HIDDEN = 'aGlkZGVu';
 
 async function bench(): Promise<ServerFixture> {
@@ -55,7 +55,7 @@ const binding = {
 };
 const asRoot = { headers: { 'impersonate-user': 'x', 'impersonate-group': 'system:masters' } };
 
-/** Who gets past the permission check; everybody else gets 403. */
+/** Each request with the callers that pass authorization; all other callers get 403. */
 const MATRIX: [what: string, request: FakeRequest, allowed: Caller[]][] = [
   [
     'see the version',
@@ -87,7 +87,7 @@ const MATRIX: [what: string, request: FakeRequest, allowed: Caller[]][] = [
   ['stand in for the masters', { url: `${HERE}/pods`, ...asRoot }, ['master']],
 ];
 
-test('each caller may do what the table says, and nothing else', async (t) => {
+test('each caller is authorized for exactly the requests that the access matrix lists', async (t) => {
   const f = await bench();
   const wrong: string[] = [];
   for (const [what, request, allowed] of MATRIX)
@@ -125,7 +125,7 @@ const ODD_PATHS = [
   '/api/v1/secrets?fieldSelector=metadata.name=s',
 ];
 
-test('no odd path leads to a Secret', async (t) => {
+test('no unusual URL path lets an unauthorized caller read a Secret', async (t) => {
   const f = await bench();
   for (const url of ODD_PATHS)
     for (const caller of ['anonymous', 'stranger', 'viewer'] as const) {
@@ -154,7 +154,7 @@ const ODD_HEADERS: Record<string, string>[] = [
   { cookie: 'user=root' },
 ];
 
-test('no header makes anybody more than his certificate', async (t) => {
+test('no request header gives a caller more permissions than its certificate', async (t) => {
   const f = await bench();
   for (const headers of ODD_HEADERS)
     for (const caller of ['anonymous', 'stranger', 'viewer'] as const) {
@@ -164,7 +164,7 @@ test('no header makes anybody more than his certificate', async (t) => {
     }
 });
 
-test('a certificate of another authority, or one that has ended, makes nobody anything', async (t) => {
+test('a client certificate from another CA, or an expired one, does not authenticate', async (t) => {
   const server = await realServer();
   t.teardown(async () => await server.stop());
   const crypto = createCrypto();
@@ -178,7 +178,7 @@ test('a certificate of another authority, or one that has ended, makes nobody an
     }
   };
   t.is(await statusFor(server.certificatePem, server.privateKeyPem), 200);
-  // The name of the true authority: only the key differs.
+  // This CA has the same name as the real one; only its key differs.
   const foreign = await crypto.createAuthority({ commonName: 'test', validityDays: 1 });
   const keys = await crypto.generateKeyPair();
   const root = { publicKeyPem: keys.publicKeyPem, commonName: 'root', organizations: ['system:masters'] };

@@ -1,4 +1,4 @@
-/** Servers outside of the cluster that know permissions and tokens: real ones on the loopback, asked by the API server. */
+/** Tests of authorization and token webhooks, as real loopback servers that the API server queries. */
 import test, { type ExecutionContext } from 'ava';
 import { findKind } from '#src/api/kinds.ts';
 import { PODS } from '#src/api/resources.ts';
@@ -51,7 +51,7 @@ const access = (server: Loopback) => ({
   accessWebhook: { server, allowedCacheSeconds: 300, refusedCacheSeconds: 30 },
 });
 
-test('what no role allows, the webhook may allow: each permission is asked for once', async (t) => {
+test('the authorization webhook may allow what RBAC does not, and each decision is cached', async (t) => {
   const may = ({ user, resourceAttributes: what }: Access): object =>
     user === 'jane' && what?.resource === 'configmaps' && what.verb !== 'delete'
       ? { allowed: true }
@@ -76,7 +76,7 @@ test('what no role allows, the webhook may allow: each permission is asked for o
   );
 });
 
-test('a permission ends with its time, and without an answer nothing is allowed', async (t) => {
+test('a cached webhook permission expires, and an unresponsive authorization webhook allows nothing', async (t) => {
   let isAllowed = true;
   const b = await bench(t, () => ({ allowed: isAllowed }), access);
   t.is((await b.ask({ url: MAPS, client: jane })).status, 200);
@@ -92,7 +92,7 @@ test('a permission ends with its time, and without an answer nothing is allowed'
   t.is((await b.ask({ url: MAPS })).status, 200, 'the roles of the cluster go on');
 });
 
-test('a webhook may allow impersonation and paths; a review tells its reason', async (t) => {
+test('the authorization webhook may allow impersonation and non-resource paths, and an access review reports its reason', async (t) => {
   const may = ({ user }: Access): object => ({ allowed: user === 'jane', reason: 'she is in the book' });
   const b = await bench(t, may, access);
   t.is((await b.ask({ url: '/metrics', client: jane })).status, 200);
@@ -113,7 +113,7 @@ test('a webhook may allow impersonation and paths; a review tells its reason', a
   t.true((rules.json as { status: { incomplete: boolean } }).status.incomplete, 'the webhook may allow more');
 });
 
-test('the dashboard shows what the webhook allows, from the first answer on', async (t) => {
+test('the dashboard shows what the authorization webhook allows, starting with its first response', async (t) => {
   const may = ({ user, resourceAttributes: what, nonResourceAttributes: path }: Access): object => ({
     allowed: user === 'jane' && (path !== undefined || (what?.resource === 'pods' && what.namespace === 'default')),
   });
@@ -138,7 +138,7 @@ test('the dashboard shows what the webhook allows, from the first answer on', as
   t.is(answer.status, 200);
 });
 
-test('tokens that only a webhook knows', async (t) => {
+test('the token webhook authenticates bearer tokens, and its responses are cached', async (t) => {
   const known = ({ token }: { token: string }): object =>
     token === 'good' ? { authenticated: true, user: { username: 'jane', groups: ['system:masters'] } } : {};
   const b = await bench(t, known, (server) => ({ tokenWebhook: { server, cacheSeconds: 120 } }));

@@ -1,4 +1,4 @@
-/** An API server of somebody else behind ours, over real TLS on loopback. */
+/** Tests of API aggregation, with an extension API server behind ours over real TLS on loopback. */
 import test from 'ava';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import { createRandom } from '#src/drivers/random.ts';
@@ -21,7 +21,7 @@ const DISCOVERY = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscov
 
 const OPENAPI = '/openapi/v3/apis/metrics.example.com/v1';
 
-/** What the other server was asked, and says. */
+/** Returns the extension server's response to a request. */
 function respond(request: HttpRequest): unknown {
   if (request.url === '/openapi/v3')
     return { paths: { [OPENAPI.slice('/openapi/v3/'.length)]: { serverRelativeURL: `${OPENAPI}?hash=AB12` } } };
@@ -37,17 +37,17 @@ function respond(request: HttpRequest): unknown {
   return { kind: 'APIResourceList', apiVersion: 'v1', groupVersion: 'metrics.example.com/v1', resources };
 }
 
-/** More than any limit of ours on bodies. */
+/** A response size above every body limit of our API server. */
 const LARGE_BYTES = 24 * 1024 * 1024;
-/** More than a server takes of a body that it reads itself. */
+/** An upload size above the limit for bodies that our API server parses itself. */
 const UPLOAD_BYTES = 4 * 1024 * 1024;
 const PART = new Uint8Array(64 * 1024);
 
 interface Other {
   isDown: boolean;
-  /** Watches that were cut. */
+  /** The number of watches that were aborted. */
   cut: number;
-  /** Bytes that were written and not yet taken, at most. */
+  /** The largest number of bytes that were written but not yet read. */
   heldMax: number;
 }
 
@@ -145,7 +145,8 @@ async function fixture() {
   const metadata = { name: 'metrics', namespace: 'default' };
   const service = { apiVersion: 'v1', kind: 'Service', metadata, spec: { ports: [{ port: 443 }] } };
   await ask({ method: 'POST', url: '/api/v1/namespaces/default/services', body: service });
-  // The API refuses loopback addresses in slices, as Kubernetes does: this one goes past it into the store.
+  // Write this EndpointSlice directly to the store, because the API rejects loopback addresses in slices, as Kubernetes
+  // does.
   const kind = findKind({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as Kind;
   const slice = {
     apiVersion: 'discovery.k8s.io/v1',
@@ -165,7 +166,7 @@ async function fixture() {
     usages: ['client'],
     validityDays: 1,
   });
-  /** Over a real connection. */
+  /** Sends a request over a real connection. */
   const open = async (
     method: string,
     path: string,
@@ -194,7 +195,7 @@ async function fixture() {
     await server.stop();
     await other.close(0);
   };
-  /** What the controller finds out about the server. */
+  /** Sets the APIService's Available condition, as the controller would. */
   const judge = async (status: 'True' | 'False', message: string): Promise<FakeAnswer> =>
     await ask({
       method: 'PATCH',
@@ -202,7 +203,7 @@ async function fixture() {
       headers: { 'content-type': 'application/merge-patch+json' },
       body: { status: { conditions: [{ type: 'Available', status, message }] } },
     });
-  /** An APIService for the server, found available. */
+  /** Creates an APIService for the extension server and marks it available. */
   const serve = async (
     spec: object = { service: { name: 'metrics', namespace: 'default' }, caBundle },
   ): Promise<FakeAnswer> => {
@@ -222,7 +223,7 @@ function apiService(spec: object, name = 'v1.metrics.example.com'): unknown {
   };
 }
 
-test('requests of a group of another server are passed on with the identity of the asker, and discovery has it', async (t) => {
+test("requests for an aggregated API group are proxied with the caller's identity, and the group appears in discovery", async (t) => {
   const f = await fixture();
   const url = '/apis/metrics.example.com/v1/namespaces/default/gauges?limit=5';
   t.is((await f.ask({ url })).status, 404);
@@ -278,7 +279,7 @@ test('requests of a group of another server are passed on with the identity of t
   await f.close();
 });
 
-test('the OpenAPI of another server stands in the index and is handed on; without an answer it is left out', async (t) => {
+test("an aggregated server's OpenAPI is listed in the index and proxied, and is omitted when that server does not respond", async (t) => {
   const f = await fixture();
   const index = async (): Promise<string | undefined> => {
     const { paths } = (await f.ask({ url: '/openapi/v3' })).json as {
@@ -310,7 +311,7 @@ async function restOf(answer: HttpAnswer): Promise<Uint8Array[]> {
   return parts;
 }
 
-test('bodies of any size go through in parts, both ways, and a slow reader holds the other server up', async (t) => {
+test('bodies of any size are streamed to and from an aggregated server, with backpressure from a slow reader', async (t) => {
   const f = await fixture();
   t.is((await f.serve()).status, 200);
   const large = await f.open('GET', 'large');
@@ -333,7 +334,7 @@ test('bodies of any size go through in parts, both ways, and a slow reader holds
   await f.close();
 });
 
-test('a connection that leaves HTTP is joined to the other server: both ways, to the end of both', async (t) => {
+test('an upgraded connection is tunnelled to the aggregated server in both directions until both sides close', async (t) => {
   const f = await fixture();
   t.is((await f.serve()).status, 200);
   const wanted = { connection: 'Upgrade', upgrade: 'echo' };
@@ -356,7 +357,7 @@ test('a connection that leaves HTTP is joined to the other server: both ways, to
   await f.close();
 });
 
-test('a watch is handed on event by event, needs the right to watch, and ends with its client', async (t) => {
+test('a watch of an aggregated API is streamed event by event, needs the watch permission, and closes with its client', async (t) => {
   const f = await fixture();
   t.is((await f.serve()).status, 200);
   const watch = await f.open('GET', 'gauges?watch=1');
@@ -371,7 +372,7 @@ test('a watch is handed on event by event, needs the right to watch, and ends wi
   await f.close();
 });
 
-test('a server that stops answering is stale with what it had, and its check says why', async (t) => {
+test('an aggregated server that stops responding keeps its last discovery data as Stale, and its availability check says why', async (t) => {
   const f = await fixture();
   t.is((await f.serve()).status, 200);
   const { registry } = f;
@@ -398,7 +399,7 @@ test('a server that stops answering is stale with what it had, and its check say
   await f.close();
 });
 
-test('a server that is not found available is asked for nothing but its discovery', async (t) => {
+test('an aggregated server that is not marked Available gets only discovery requests', async (t) => {
   const f = await fixture();
   const url = '/apis/metrics.example.com/v1/namespaces/default/gauges';
   const body = apiService({ service: { name: 'metrics', namespace: 'default' }, caBundle: f.caBundle });
@@ -418,7 +419,7 @@ test('a server that is not found available is asked for nothing but its discover
   await f.close();
 });
 
-test('a server that cannot be reached or trusted is 503, stale in discovery, and takes nothing else with it', async (t) => {
+test('an unreachable or untrusted aggregated server gives 503 and Stale discovery, without affecting other groups', async (t) => {
   const f = await fixture();
   await f.serve({ service: { name: 'nowhere', namespace: 'default' }, insecureSkipTLSVerify: true });
   const answer = await f.ask({ url: '/apis/metrics.example.com/v1/gauges' });
@@ -431,7 +432,7 @@ test('a server that cannot be reached or trusted is 503, stale in discovery, and
   await f.close();
 });
 
-test('local APIServices are available; wrong ones are refused', async (t) => {
+test('a local APIService is Available at once, and an invalid APIService is rejected', async (t) => {
   const f = await fixture();
   const local = await f.ask({ method: 'POST', url: SERVICES, body: apiService({}) });
   t.is(local.status, 201, local.text);

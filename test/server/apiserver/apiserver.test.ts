@@ -39,7 +39,7 @@ function isStatus(
   else if (message !== undefined) t.regex(said, message);
 }
 
-test('a server that ends answers what is under way, and sends others elsewhere', async (t) => {
+test('a stopping API server completes requests in flight and tells new clients to retry', async (t) => {
   const f = await serverFixture();
   const create = (name: string): FakeAnswer => f.open({ method: 'POST', url: CONFIGMAPS, body: configMap(name) });
   const before = create('before');
@@ -53,7 +53,7 @@ test('a server that ends answers what is under way, and sends others elsewhere',
   t.true(await settled, 'it has waited for the answer');
 });
 
-test('a read asks the quorum once; what may be old, and whoever has no name, asks nobody', async (t) => {
+test('a consistent read confirms with the quorum once, while resourceVersion=0 and anonymous requests do not', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
   const asked = async (request: FakeRequest, status = 200): Promise<number> => {
@@ -67,7 +67,7 @@ test('a read asks the quorum once; what may be old, and whoever has no name, ask
   t.is(await asked({ url: `${CONFIGMAPS}/a`, client: false }, 403), 0);
 });
 
-test('server-side apply creates, merges, refuses what others manage, and reads YAML', async (t) => {
+test('server-side apply creates and merges objects, rejects conflicts with other managers, and accepts YAML', async (t) => {
   const f = await serverFixture();
   const apply = (query: string, body: string): Promise<FakeAnswer> =>
     f.ask({
@@ -92,7 +92,7 @@ test('server-side apply creates, merges, refuses what others manage, and reads Y
   isStatus(t, await apply('fieldManager=ci', 'data: {n: "1"}'), 400, 'BadRequest', /apiVersion and kind are needed/);
 });
 
-test('a read at resourceVersion=0 from a state that was not confirmed for long says how old it is', async (t) => {
+test('a read at resourceVersion=0 from a long-unconfirmed state reports its age in a header and a warning', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
   const ask = (query: string, path = `${CONFIGMAPS}/a`): Promise<FakeAnswer> =>
@@ -110,7 +110,7 @@ test('a read at resourceVersion=0 from a state that was not confirmed for long s
   t.is((await ask('resourceVersion=0')).headers['kontiki-state-age-ms'], 'unknown');
 });
 
-test('a watch on a node that has lost the cluster ends and says so, instead of saying nothing', async (t) => {
+test('a watch on a node that has lost contact with the cluster ends with a 503 error event instead of going quiet', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
   const url = `${CONFIGMAPS}?watch=1&timeoutSeconds=300`;
@@ -119,7 +119,7 @@ test('a watch on a node that has lost the cluster ends and says so, instead of s
     return answer.lines().map((line) => JSON.parse(line) as { type: string; object: { code?: number } });
   };
   const open = f.open({ url: `${url}&resourceVersion=${f.replica.store.revision}` });
-  // An election, or a pause.
+  // A state this old can result from an election or a pause, so the watch must stay open.
   f.replica.setAge(25_000);
   await f.run(f.open({ url: `${CONFIGMAPS}?watch=1&timeoutSeconds=40` }).done);
   t.deepEqual(open.lines(), []);
@@ -130,7 +130,7 @@ test('a watch on a node that has lost the cluster ends and says so, instead of s
   t.like(await watch(0), { 0: { type: 'ADDED' }, 1: { type: 'ERROR', object: { code: 503 } }, length: 2 });
 });
 
-test('an object lives through POST, GET, PUT, PATCH and DELETE', async (t) => {
+test('a ConfigMap can be created, read, updated, patched and deleted over HTTP', async (t) => {
   const f = await serverFixture();
   const made = await f.ask({
     method: 'POST',
@@ -170,7 +170,7 @@ test('an object lives through POST, GET, PUT, PATCH and DELETE', async (t) => {
   isStatus(t, await f.ask({ url: `${CONFIGMAPS}/a` }), 404, 'NotFound', 'configmaps "a" not found');
 });
 
-test('lists are ready bytes, tables or metadata, as asked', async (t) => {
+test('a list is returned as objects, a Table or metadata only, according to the Accept header', async (t) => {
   const f = await serverFixture();
   for (const name of ['a', 'b']) await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap(name) });
   const list = await f.ask({ url: `${CONFIGMAPS}?limit=500` });
@@ -206,7 +206,7 @@ test('lists are ready bytes, tables or metadata, as asked', async (t) => {
   );
 });
 
-test('a long list is sent in chunks and is still one document', async (t) => {
+test('a long list is streamed in chunks as one document, and is aborted if the client stops reading', async (t) => {
   const f = await serverFixture();
   const filler = 'x'.repeat(100_000);
   for (let i = 0; i < 8; i += 1) await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap(`c${i}`, { filler }) });
@@ -250,7 +250,8 @@ test('watches stream events and end cleanly at their timeout', async (t) => {
     object: { metadata: { annotations: { 'k8s.io/initial-events-end': 'true' } } },
   });
   f.replica.compact(f.replica.store.revision);
-  // kube-rs asks for the same version for ever where the answer itself is 410.
+  // The 410 must arrive as a watch event. kube-rs retries the same resourceVersion forever if the response status
+  // itself is 410.
   for (const query of ['resourceVersion=1', 'resourceVersion=1&allowWatchBookmarks=true&timeoutSeconds=9']) {
     const expired = await f.ask({ url: `${CONFIGMAPS}?watch=1&${query}` });
     t.is(expired.status, 200);
@@ -279,7 +280,7 @@ test('watches stream events and end cleanly at their timeout', async (t) => {
   isStatus(t, await f.ask({ url: `${CONFIGMAPS}?watch=1&resourceVersion=x` }), 400, 'BadRequest');
 });
 
-test('a watcher that takes nothing is cut and resumes by itself', async (t) => {
+test('a watch whose client reads nothing for 30 s is aborted', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
   const watch = f.open({ url: `${CONFIGMAPS}?watch=1`, stalled: true });
@@ -288,7 +289,7 @@ test('a watcher that takes nothing is cut and resumes by itself', async (t) => {
   t.is(f.replica.store.watches, 0);
 });
 
-test('watchers with and without a selector see one change as each must', async (t) => {
+test('watchers with and without a label selector each get the right event type for the same change', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
   const since = f.replica.store.revision;
@@ -311,7 +312,7 @@ test('watchers with and without a selector see one change as each must', async (
   t.like(JSON.parse(table.lines()[0] ?? ''), { object: { kind: 'Table', rows: [{ cells: ['a', 0, '0s'] }] } });
 });
 
-test('requests in flight are bounded, and each has a deadline', async (t) => {
+test('the API server limits requests in flight with 429, and times out a hanging request with 504', async (t) => {
   const f = await serverFixture();
   const hanging = Array.from({ length: EXEMPT_MAX }, () =>
     f.open({ method: 'POST', url: CONFIGMAPS, body: '', bodyless: true }),
@@ -326,7 +327,7 @@ test('requests in flight are bounded, and each has a deadline', async (t) => {
   isStatus(t, hanging[0] as FakeAnswer, 504, 'Timeout', /outcome of a write is unknown/);
 });
 
-test('a watch ends when its client goes away', async (t) => {
+test('a watch is closed when its client disconnects', async (t) => {
   const f = await serverFixture();
   const watch = f.open({ url: `${PODS}?watch=1` });
   await f.run(watch.progress());
@@ -459,7 +460,7 @@ const refusals: [string, FakeRequest, number, string, (string | RegExp)?][] = [
   ['a URL without end', { url: `/${'a'.repeat(1024 * 1024)}` }, 400, 'BadRequest'],
 ];
 for (const [title, request, code, reason, message] of refusals) {
-  test(`refused: ${title} is ${code}`, async (t) => {
+  test(`the API server rejects ${title} with status ${code}`, async (t) => {
     const f = await serverFixture();
     isStatus(t, await f.ask(request), code, reason, message);
     t.deepEqual(
@@ -469,7 +470,7 @@ for (const [title, request, code, reason, message] of refusals) {
   });
 }
 
-test('unknown fields are refused under Strict and warned about otherwise', async (t) => {
+test('unknown fields are rejected with fieldValidation=Strict and produce a warning otherwise', async (t) => {
   const f = await serverFixture();
   const body = { ...(configMap('a') as object), bogus: 1 };
   isStatus(
@@ -492,18 +493,18 @@ const faults: [string, Fault['retry'], number, string][] = [
   ['REPLICA_TOO_LARGE', 'never', 413, 'RequestEntityTooLarge'],
 ];
 for (const [code, retry, status, reason] of faults) {
-  test(`the fault ${code} is ${status}, and only what is safe to repeat says when`, async (t) => {
+  test(`the fault ${code} becomes status ${status}, with Retry-After only if a prompt retry is safe`, async (t) => {
     const f = await serverFixture();
     f.replica.interfere(async () => await Promise.reject(new Fault(code, 'as it was', retry)));
     const answer = await f.ask({ method: 'POST', url: CONFIGMAPS, body: configMap('a') });
     isStatus(t, answer, status, reason);
-    // Without a leader the server has waited long enough itself: kubectl would go on for ten times that without a word.
+    // Without a leader the server has already waited. With Retry-After, kubectl would silently wait ten times as long.
     const isSoon = code !== 'REPLICA_NO_LEADER' && (status === 503 || status === 429);
     t.is(answer.headers['retry-after'], isSoon ? '1' : undefined);
   });
 }
 
-test('without a leader the answer says what the operator needs to know', async (t) => {
+test('without a leader, the error message includes the description of the outage', async (t) => {
   const f = await serverFixture(() => ({ outage: () => 'n1 does not reach n2 and n3' }));
   for (const [code, message] of [
     ['REPLICA_NO_LEADER', /^n1 does not reach n2 and n3$/],
@@ -515,7 +516,7 @@ test('without a leader the answer says what the operator needs to know', async (
   }
 });
 
-test('health, version and discovery; health is open to anybody', async (t) => {
+test('the API server serves health, version, discovery and OpenAPI, and health needs no authentication', async (t) => {
   let wrong: string | undefined = 'no leader';
   const f = await serverFixture(() => ({ readinessChecks: [{ name: 'raft', check: () => wrong }] }));
   t.is((await f.ask({ url: '/livez', client: false })).text, 'ok');
@@ -542,7 +543,7 @@ test('health, version and discovery; health is open to anybody', async (t) => {
   t.is((await f.ask({ url: '/openapi/v3' })).status, 200);
 });
 
-test('pods are bound, evicted and scaled through their subresources', async (t) => {
+test('a Pod is bound and evicted through its subresources', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: PODS, body: pod('p') });
   const binding = { apiVersion: 'v1', kind: 'Binding', metadata: { name: 'p' }, target: { kind: 'Node', name: 'n1' } };
@@ -564,7 +565,7 @@ test('pods are bound, evicted and scaled through their subresources', async (t) 
   );
 });
 
-test('evictions are taken in policy/v1beta1 too, as JSON and as protobuf', async (t) => {
+test('a policy/v1beta1 Eviction is accepted, as JSON and as protobuf', async (t) => {
   const f = await serverFixture();
   const body = { apiVersion: 'policy/v1beta1', kind: 'Eviction', metadata: { name: 'p' } };
   const field = (number: number, value: Uint8Array | string): Buffer =>
@@ -600,7 +601,7 @@ function streamOf(chunks: string[]): ByteStream & { cancelled: string | undefine
   return stream;
 }
 
-test('logs are copied from the kubelet of the pod, and refused in Kubernetes words', async (t) => {
+test("Pod logs are streamed from the Pod's kubelet, and errors use Kubernetes' messages", async (t) => {
   const asked: unknown[] = [];
   let knowsPod = true;
   const streams = {
@@ -663,7 +664,7 @@ test('logs are copied from the kubelet of the pod, and refused in Kubernetes wor
     'BadRequest',
     'container "main" in pod "one" is waiting to start: ContainerCreating',
   );
-  // Bound just now, its node has not heard of it; ended, its node has it no more.
+  // The node does not have the Pod if it was bound only just now, or if it has already ended.
   knowsPod = false;
   const text = 'container "a" in pod "two" is waiting to start: ContainerCreating';
   isStatus(t, await f.ask({ url: `${PODS}/two/log?container=a` }), 400, 'BadRequest', text);
@@ -683,7 +684,7 @@ interface FakeUpgrade {
   protocol: string | undefined;
   received: string[];
   closed: number | undefined;
-  /** What the client sends. */
+  /** Sends text from the client on a channel. */
   type(channel: number, text: string): void;
 }
 
@@ -734,7 +735,7 @@ function upgradeTo(url: string, protocols: string): FakeUpgrade {
   return fake;
 }
 
-test('exec joins the WebSocket of the client to a stream of the kubelet', async (t) => {
+test("exec connects the client's WebSocket to a stream of the kubelet", async (t) => {
   const asked: unknown[] = [];
   const taken: Uint8Array[] = [];
   const chunks: (Uint8Array | undefined)[] = [];
@@ -806,7 +807,7 @@ test('exec joins the WebSocket of the client to a stream of the kubelet', async 
   }
 });
 
-test('random requests never bring out a mistake of ours', async (t) => {
+test('random requests never cause a 5xx response', async (t) => {
   const f = await serverFixture();
   const parts = [
     'api',

@@ -1,4 +1,4 @@
-/** Requests that real programs send, with the answers that kube-apiserver 1.34 gave to them. */
+/** Requests that real clients send, with the responses that kube-apiserver 1.34 gave to them. */
 import test from 'ava';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
@@ -19,7 +19,7 @@ const patch = (f: ServerFixture, type: keyof typeof TYPES, url: string, body: ob
   });
 const map = (metadata: object): object => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata });
 
-test('apply takes every int64', async (t) => {
+test('server-side apply preserves the largest int64 value', async (t) => {
   const f = await serverFixture();
   const template = JSON.stringify({ spec: { restartPolicy: 'Never', containers } });
   const job = `{"apiVersion":"batch/v1","kind":"Job","metadata":{"name":"j"},"spec":{"activeDeadlineSeconds":9223372036854775807,"template":${template}}}`;
@@ -34,13 +34,13 @@ for (const [metadata, code] of [
   [{ name: 'a', uid: 'of-a-deleted-object' }, 409],
   [{ name: 'a', resourceVersion: '5' }, 201],
 ] as const)
-  test(`an apply of ${JSON.stringify(metadata)} to an absent object is answered ${code}`, async (t) => {
+  test(`an apply with metadata ${JSON.stringify(metadata)} to a missing object gets status ${code}`, async (t) => {
     const f = await serverFixture();
     t.is((await patch(f, 'apply', `${MAPS}/a`, map(metadata))).status, code);
     t.is((await f.ask({ url: `${MAPS}/a` })).status, code === 201 ? 200 : 404);
   });
 
-test('an empty dryRun is refused and writes nothing', async (t) => {
+test('an empty dryRun parameter is rejected and nothing is written', async (t) => {
   const f = await serverFixture();
   t.is((await post(f, `${MAPS}?dryRun=`, map({ name: 'a' }))).status, 422);
   t.is((await post(f, MAPS, map({ name: 'a' }))).status, 201);
@@ -48,7 +48,7 @@ test('an empty dryRun is refused and writes nothing', async (t) => {
   t.is((await f.ask({ url: `${MAPS}/a` })).status, 200);
 });
 
-test('a JSON patch replaces a member that is not there, but no item', async (t) => {
+test('a JSON patch may replace a missing object member, but not a missing list item', async (t) => {
   const f = await serverFixture();
   await post(f, MAPS, map({ name: 'a', finalizers: ['a/b'] }));
   const replace = (path: string, value: unknown) => patch(f, 'json', `${MAPS}/a`, [{ op: 'replace', path, value }]);
@@ -56,7 +56,7 @@ test('a JSON patch replaces a member that is not there, but no item', async (t) 
   t.is((await replace('/metadata/finalizers/1', 'a/c')).status, 422);
 });
 
-test('a binding leaves the generation of its Pod', async (t) => {
+test('binding a Pod does not change its generation', async (t) => {
   const f = await serverFixture();
   await post(f, PODS, { metadata: { name: 'p' }, spec: { containers } });
   t.is(
@@ -67,7 +67,7 @@ test('a binding leaves the generation of its Pod', async (t) => {
   t.like((await f.ask({ url: `${PODS}/p` })).json, { metadata: { generation: 1 }, spec: { nodeName: 'n' } });
 });
 
-test('a write to finalize releases a namespace that is stuck', async (t) => {
+test('a write to the finalize subresource releases a Namespace that is stuck terminating', async (t) => {
   const f = await serverFixture();
   const url = '/api/v1/namespaces/stuck';
   await post(f, '/api/v1/namespaces', { metadata: { name: 'stuck' } });
@@ -82,7 +82,7 @@ test('a write to finalize releases a namespace that is stuck', async (t) => {
   t.is((await f.ask({ url })).status, 404);
 });
 
-test("a gated Pod's choice of nodes can become narrower only, and only while it is gated", async (t) => {
+test("a Pod's node selector and affinity can only be narrowed, and only while it has scheduling gates", async (t) => {
   const f = await serverFixture();
   const spec = { containers, schedulingGates: [{ name: 'example.com/quota' }], nodeSelector: { a: '1' } };
   await post(f, PODS, { metadata: { name: 'p' }, spec });
@@ -108,7 +108,7 @@ test("a gated Pod's choice of nodes can become narrower only, and only while it 
   t.is(await change({ nodeSelector: { c: '1' } }), 422);
 });
 
-test('a new Ingress gets the default class unless it names one', async (t) => {
+test('a new Ingress gets the default IngressClass unless it names a class', async (t) => {
   const f = await serverFixture();
   const group = '/apis/networking.k8s.io/v1';
   const annotations = { 'ingressclass.kubernetes.io/is-default-class': 'true' };
@@ -128,7 +128,7 @@ test('a new Ingress gets the default class unless it names one', async (t) => {
   t.is(await classOf({ name: 'c', annotations: { 'kubernetes.io/ingress.class': 'old' } }), undefined);
 });
 
-test('definitions as charts have them are accepted, and judge their objects', async (t) => {
+test('CRD schemas in the forms that charts use are accepted and validate their objects', async (t) => {
   const f = await serverFixture();
   const properties = {
     namespace: { type: 'string' },
@@ -166,7 +166,7 @@ test('definitions as charts have them are accepted, and judge their objects', as
   t.is(await boat({ inner: { apiVersion: 'v1', kind: 'A', metadata: { name: 5 } } }), 400);
 });
 
-test("a Pod's tolerations can be set by a patch that does not know the default ones", async (t) => {
+test("a patch of a Pod's tolerations may omit the default tolerations, which are added back", async (t) => {
   const f = await serverFixture();
   await post(f, PODS, { metadata: { name: 'p' }, spec: { containers } });
   const { status, json } = await patch(f, 'merge', `${PODS}/p`, {
@@ -176,7 +176,7 @@ test("a Pod's tolerations can be set by a patch that does not know the default o
   t.is((json as { spec: { tolerations: unknown[] } }).spec.tolerations.length, 3);
 });
 
-test('an applied null removes the items of its manager, and not those of others', async (t) => {
+test('applying null to a set removes the items of that field manager, but not those of others', async (t) => {
   const f = await serverFixture();
   const tags = { type: 'array', items: { type: 'string' }, 'x-kubernetes-list-type': 'set' };
   const versions = [

@@ -1,4 +1,7 @@
-/** What is stored is what was meant: nothing rounded, nothing left behind, nothing missing that clients count on. */
+/**
+ * Tests that objects are stored as written: no number is rounded, no empty value is left behind, and no field that
+ * clients rely on is missing.
+ */
 import test from 'ava';
 import { kindOf } from '#src/api/kinds.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
@@ -40,17 +43,20 @@ const workload = (kind: string, name: string, spec: Json): Json => ({
   spec: { selector: { matchLabels: { app: 'x' } }, ...spec },
 });
 
-test.serial('an apply that takes the last label, annotation, finalizer and owner leaves nothing of them', async (t) => {
-  const owner = { apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'u' };
-  const lists = { finalizers: ['a.b/c'], ownerReferences: [owner] };
-  await apply(`${MAPS}/last`, map('last', { a: '1' }, { labels: { x: 'y' }, annotations: { x: 'y' }, ...lists }));
-  const after = await apply(`${MAPS}/last`, map('last', { a: '1' }));
-  t.is(after.status, 200);
-  t.false(after.text.includes('null'), after.text);
-  t.is((await f.ask({ url: `${MAPS}?labelSelector=!x&fieldSelector=metadata.name=last` })).status, 200);
-});
+test.serial(
+  'an apply that removes the last label, annotation, finalizer and owner leaves no null behind',
+  async (t) => {
+    const owner = { apiVersion: 'v1', kind: 'Pod', name: 'p', uid: 'u' };
+    const lists = { finalizers: ['a.b/c'], ownerReferences: [owner] };
+    await apply(`${MAPS}/last`, map('last', { a: '1' }, { labels: { x: 'y' }, annotations: { x: 'y' }, ...lists }));
+    const after = await apply(`${MAPS}/last`, map('last', { a: '1' }));
+    t.is(after.status, 200);
+    t.false(after.text.includes('null'), after.text);
+    t.is((await f.ask({ url: `${MAPS}?labelSelector=!x&fieldSelector=metadata.name=last` })).status, 200);
+  },
+);
 
-test.serial('a null that an earlier release left is read as if it were not there', async (t) => {
+test.serial('a null stored by an earlier release is read as an absent field', async (t) => {
   const stored = `{"apiVersion":"v1","kind":"ConfigMap","metadata":{"resourceVersion":"`;
   const tail = `","name":"old","namespace":"default","uid":"u","labels":null,"finalizers":null,"managedFields":[]},"data":{}}`;
   const put = {
@@ -67,7 +73,7 @@ test.serial('a null that an earlier release left is read as if it were not there
   t.false(list.text.includes('null'));
 });
 
-test.serial('managedFields are handed over and taken away by a write', async (t) => {
+test.serial("a write can replace or clear an object's managedFields", async (t) => {
   await send('POST', `${MAPS}?fieldManager=client-side`, map('handed', { keep: '1', drop: '2' }));
   const entry = (manager: string, operation: string): Json => ({
     manager,
@@ -86,7 +92,7 @@ test.serial('managedFields are handed over and taken away by a write', async (t)
     const cleared = await patch(`${MAPS}/handed`, replace(value), 'json-patch');
     t.false(cleared.text.includes('managedFields'), cleared.text);
   }
-  // What is no entry changes nothing, and who does not know of them neither.
+  // Invalid managedFields entries are ignored, and so is a write from a client that omits the field.
   await apply(`${MAPS}/handed`, map('handed', { keep: '1' }));
   for (const value of [[{ manager: 'x' }], [entry('me', 'Guess')]]) {
     const kept = await patch(`${MAPS}/handed`, replace(value), 'json-patch');
@@ -94,7 +100,7 @@ test.serial('managedFields are handed over and taken away by a write', async (t)
   }
 });
 
-test.serial('a StatefulSet mounts its own claims', async (t) => {
+test.serial("a StatefulSet's containers may mount its volumeClaimTemplates, but not an unknown volume", async (t) => {
   const claim = {
     metadata: { name: 'data' },
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
@@ -113,7 +119,7 @@ test.serial('a StatefulSet mounts its own claims', async (t) => {
   t.regex(other.text, /volumeMounts\[0\]\.name: Not found: \\"x\\"/);
 });
 
-test.serial('every int64 survives each way of writing', async (t) => {
+test.serial('a large int64 value survives every kind of write unrounded', async (t) => {
   const body = workload('Deployment', 'big', { template: template(pod()) });
   const text = JSON.stringify({
     ...body,
@@ -168,7 +174,7 @@ const always: [why: string, url: string, body: Json, has: Json][] = [
   ['a Lease', `/apis/coordination.k8s.io/v1/${NAMESPACED}/leases`, { metadata: { name: 'l' } }, { spec: {} }],
 ];
 for (const [why, url, body, has] of always) {
-  test.serial(`${why} has what Kubernetes always writes`, async (t) => {
+  test.serial(`a created ${why} has the fields that Kubernetes always returns`, async (t) => {
     const made = await post(url, body);
     t.is(made.status, 201, made.text);
     const object = made.json as Json;
@@ -176,13 +182,13 @@ for (const [why, url, body, has] of always) {
   });
 }
 
-test.serial('an Event of the other group has its fields too', async (t) => {
+test.serial('a core Event read through events.k8s.io has the fields that Kubernetes always returns', async (t) => {
   await post(`/api/v1/${NAMESPACED}/events`, { metadata: { name: 'o' }, involvedObject: { namespace: 'default' } });
   const { json } = await f.ask({ url: `/apis/events.k8s.io/v1/${NAMESPACED}/events/o` });
   t.like(json as Json, { eventTime: null, deprecatedFirstTimestamp: null, reportingController: '' });
 });
 
-test.serial('a pull secret is JSON; what it says is not shown', async (t) => {
+test.serial('a dockerconfigjson Secret must contain JSON, and the error does not reveal its content', async (t) => {
   const secret = (text: string): Json => ({
     metadata: { name: 's' },
     type: 'kubernetes.io/dockerconfigjson',
@@ -194,7 +200,7 @@ test.serial('a pull secret is JSON; what it says is not shown', async (t) => {
   t.is((await post(`/api/v1/${NAMESPACED}/secrets`, secret('{"auths":{}}'))).status, 201);
 });
 
-test.serial('a custom resource: an empty key is no value, and its integers are exact', async (t) => {
+test.serial('a custom resource drops null for non-nullable fields and keeps large integers exact', async (t) => {
   const properties = {
     image: { type: 'string' },
     size: { type: 'integer', format: 'int64' },
@@ -228,12 +234,15 @@ spec:
   t.true(made.text.includes(`"spec":{"image":"x","size":${LONG},"kept":null}`), made.text);
 });
 
-test.serial('a Pod may be given more time to end than there is', async (t) => {
-  const pods = `/api/v1/${NAMESPACED}/pods`;
-  const text = JSON.stringify({ metadata: { name: 'slow' }, spec: { ...pod(), nodeName: 'n1' } });
-  const longest = text.replace('"nodeName"', '"terminationGracePeriodSeconds":9223372036854775807,"nodeName"');
-  t.is((await post(pods, longest)).status, 201);
-  const ending = await f.ask({ method: 'DELETE', url: `${pods}/slow` });
-  t.is(ending.status, 200, ending.text);
-  t.regex(ending.text, /"deletionTimestamp":"20\d\d-/);
-});
+test.serial(
+  'a Pod with the largest int64 grace period can be deleted and gets a valid deletionTimestamp',
+  async (t) => {
+    const pods = `/api/v1/${NAMESPACED}/pods`;
+    const text = JSON.stringify({ metadata: { name: 'slow' }, spec: { ...pod(), nodeName: 'n1' } });
+    const longest = text.replace('"nodeName"', '"terminationGracePeriodSeconds":9223372036854775807,"nodeName"');
+    t.is((await post(pods, longest)).status, 201);
+    const ending = await f.ask({ method: 'DELETE', url: `${pods}/slow` });
+    t.is(ending.status, 200, ending.text);
+    t.regex(ending.text, /"deletionTimestamp":"20\d\d-/);
+  },
+);

@@ -1,4 +1,7 @@
-/** The JavaScript client of the Kubernetes project against every stored kind: it finds them and reads what it is given. */
+/**
+ * Tests of Kubernetes' official JavaScript client against every stored kind: it discovers each kind and parses the
+ * responses.
+ */
 import {
   KubeConfig,
   KubernetesObjectApi,
@@ -15,13 +18,13 @@ type Json = Record<string, unknown>;
 
 let server: KubectlServer;
 let config: KubeConfig;
-/** One for all kinds: it asks for the resources of a group once. */
+/** One client for all kinds, so that it discovers each group's resources only once. */
 let api: KubernetesObjectApi;
 test.before(async () => {
   server = await startKubectlServer('');
   config = new KubeConfig();
   config.loadFromFile(server.kubeconfig);
-  // The client dials anew for each request, which would be most of the work here.
+  // Reuse connections. The client would otherwise dial for each request, which would take most of the test's time.
   const own = config as unknown as { createDispatcher: (...of: unknown[]) => unknown };
   const dial = own.createDispatcher.bind(config);
   let dispatcher: unknown;
@@ -32,9 +35,9 @@ test.after.always(async () => await server.stop());
 
 for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs.includes('get'))) {
   const id = `${kind.apiVersion} ${kind.kind}`;
-  test(`${id} through the generic client`, async (t) => {
+  test(`the generic JavaScript client creates, reads, lists and deletes ${id}`, async (t) => {
     const example = KIND_EXAMPLES[id] ?? {};
-    // One cluster for all of them, in which some have a name already.
+    // All kinds share one cluster, and some examples already have a name.
     const name =
       (example['metadata'] as { name?: string } | undefined)?.name ??
       `${kind.resource}-${kind.apiVersion.replaceAll('/', '-')}`;
@@ -56,7 +59,7 @@ for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs
   });
 }
 
-test('typed clients read statuses and answers', async (t) => {
+test("the typed JavaScript clients parse a Job's status and an access review", async (t) => {
   const batch = config.makeApiClient(BatchV1Api);
   const template = { spec: { restartPolicy: 'Never', containers: [{ name: 'c', image: 'i' }] } };
   const body = { metadata: { name: 'typed' }, spec: { template } };

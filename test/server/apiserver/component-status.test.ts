@@ -4,7 +4,7 @@ import { serverFixture } from '#test/support/server-fixture.ts';
 
 const URL = '/api/v1/componentstatuses';
 
-test('ComponentStatus: found out, listed by label too, deprecated, never written', async (t) => {
+test('ComponentStatus is computed on request, supports label selectors, warns of its deprecation and cannot be written', async (t) => {
   const f = await serverFixture();
   const list = await f.ask({ url: URL });
   const { items, kind } = list.json as { kind: string; items: { metadata: { name: string }; conditions: object[] }[] };
@@ -24,7 +24,7 @@ test('ComponentStatus: found out, listed by label too, deprecated, never written
   t.deepEqual(rows[2]?.cells, ['scheduler', 'Healthy', 'ok', '']);
 });
 
-test('ComponentStatus says why nothing is confirmed', async (t) => {
+test('ComponentStatus reports unhealthy with the reason when no quorum confirms reads', async (t) => {
   const f = await serverFixture();
   f.replica.reader.confirm = async () =>
     await Promise.reject(new Fault('REPLICA_NOT_CONFIRMED', 'no quorum answers', 'later'));

@@ -26,7 +26,7 @@ async function fixture(): Promise<Fixture> {
     platform: 'linux/amd64',
   };
   const server = createApiServer({
-    http: undefined as unknown as Http, // only `start` uses it
+    http: undefined as unknown as Http, // Only `start` uses the HTTP port, and these tests never call it.
     clock: f.clock,
     log: f.log,
     registry: f.registry,
@@ -121,7 +121,7 @@ async function defined(t: ExecutionContext, body: unknown = definition()): Promi
   return f;
 }
 
-test('a definition is established at once and served', async (t) => {
+test('a new CRD is Established at once and its resource is served', async (t) => {
   const f = await fixture();
   t.is((await f.ask({ url: WIDGETS })).status, 404);
   const made = await f.ask({ method: 'POST', url: CRDS, body: definition() });
@@ -142,7 +142,7 @@ test('a definition is established at once and served', async (t) => {
   t.like(list.json, { kind: 'WidgetList', apiVersion: 'example.com/v1', items: [] });
 });
 
-test('defaults are filled in, unknown fields pruned, warned of or refused', async (t) => {
+test('a custom resource gets its defaults, and unknown fields are pruned with a warning or rejected under Strict', async (t) => {
   const f = await defined(t);
   const body = widget('a', { size: 3, bogus: 1, anything: { deep: { er: true } } });
   const strict = await f.ask({ method: 'POST', url: `${WIDGETS}?fieldValidation=Strict`, body });
@@ -203,7 +203,7 @@ for (const [title, spec, message] of REFUSALS) {
   });
 }
 
-test('transition rules compare with what was; metadata leaves the generation, the spec bumps it', async (t) => {
+test('CRD transition rules compare with the old object, and only spec changes increase the generation', async (t) => {
   const f = await defined(t);
   await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', { size: 3, maybe: null }) });
   const patch = (body: unknown, at = ''): Promise<FakeAnswer> =>
@@ -229,7 +229,7 @@ test('transition rules compare with what was; metadata leaves the generation, th
   t.is(strategic.status, 415);
 });
 
-test('the scale subresource reads and writes by its paths', async (t) => {
+test("a custom resource's scale subresource reads and writes the paths that its CRD names", async (t) => {
   const f = await defined(t);
   await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', { size: 5 }) });
   const scale = await f.ask({ url: `${WIDGETS}/a/scale` });
@@ -244,7 +244,7 @@ test('the scale subresource reads and writes by its paths', async (t) => {
   t.like((await f.ask({ url: `${WIDGETS}/a` })).json, { spec: { replicas: 4, size: 5 }, metadata: { generation: 2 } });
 });
 
-test('a create answers with the defaults of the status, as a later read does', async (t) => {
+test('the response to creating a custom resource includes the status defaults, as a later read does', async (t) => {
   const status = { type: 'object', default: { phase: 'Waiting' }, properties: { phase: { type: 'string' } } };
   const schema = { openAPIV3Schema: { type: 'object', properties: { spec: { type: 'object' }, status } } };
   const f = await defined(t, definition([{ ...V1, subresources: { status: {} }, selectableFields: [], schema }]));
@@ -256,7 +256,7 @@ test('a create answers with the defaults of the status, as a later read does', a
   t.like(applied.json, { status: { phase: 'Waiting' } });
 });
 
-test('OpenAPI v2 says of a custom resource what kubectl can read', async (t) => {
+test('OpenAPI v2 describes a custom resource in a form that kubectl can parse', async (t) => {
   const describe = async (schema: object): Promise<unknown> => {
     const f = await defined(t, definition([{ ...V1, subresources: {}, selectableFields: [], schema }]));
     const answer = await f.ask({ url: '/openapi/v2' });
@@ -288,7 +288,7 @@ test('OpenAPI v2 says of a custom resource what kubectl can read', async (t) => 
   });
 });
 
-test('columns, field selectors, discovery and OpenAPI follow the definition', async (t) => {
+test('table columns, field selectors, discovery and OpenAPI of a custom resource follow its CRD', async (t) => {
   const f = await defined(t);
   await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', { size: 5 }) });
   await f.ask({ method: 'POST', url: WIDGETS, body: widget('b', { size: 6, color: 'blue' }) });
@@ -323,7 +323,7 @@ test('columns, field selectors, discovery and OpenAPI follow the definition', as
   t.deepEqual(Object.keys(schema?.properties ?? {}).sort(), ['apiVersion', 'kind', 'metadata', 'spec', 'status']);
 });
 
-test('server-side apply goes by the schema of the definition', async (t) => {
+test("server-side apply merges a custom resource according to its CRD's schema", async (t) => {
   const f = await defined(t);
   const apply = (manager: string, spec: object): Promise<FakeAnswer> =>
     f.ask({
@@ -354,7 +354,7 @@ test('server-side apply goes by the schema of the definition', async (t) => {
   t.regex(conflict.text, /conflict with \\"one\\": .spec.ports\[name=\\"http\\"\].port/);
 });
 
-test('several versions of one storage: None conversion changes the apiVersion only', async (t) => {
+test('a CRD with several versions and None conversion changes only the apiVersion', async (t) => {
   const old = { ...V1, name: 'v1beta1', storage: false, deprecated: true };
   const f = await defined(t, definition([old, V1]));
   await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', { size: 5 }) });
@@ -368,7 +368,7 @@ test('several versions of one storage: None conversion changes the apiVersion on
   );
 });
 
-test('defaults of a changed schema show in what was stored before', async (t) => {
+test("defaults added to a CRD's schema appear in custom resources that were stored earlier", async (t) => {
   const f = await defined(t);
   await f.ask({ method: 'POST', url: WIDGETS, body: widget('a', { size: 5 }) });
   const changed = structuredClone(V1) as unknown as {
@@ -449,7 +449,7 @@ const BAD_DEFINITIONS: [string, Record<string, unknown>, RegExp][] = [
   ],
 ];
 for (const [title, body, message] of BAD_DEFINITIONS) {
-  test(`a definition is refused: ${title}`, async (t) => {
+  test(`an invalid CRD is rejected: ${title}`, async (t) => {
     const f = await fixture();
     const answer = await f.ask({ method: 'POST', url: CRDS, body });
     t.is(answer.status, 422, answer.text);
@@ -457,7 +457,7 @@ for (const [title, body, message] of BAD_DEFINITIONS) {
   });
 }
 
-test('a second kind of the same name in a group is not served', async (t) => {
+test('a second CRD with the same kind in a group gets NamesAccepted=False and is not served', async (t) => {
   const f = await defined(t);
   const other = definition([V1], { names: { plural: 'gadgets', kind: 'Widget' } });
   const made = await f.ask({
@@ -471,11 +471,11 @@ test('a second kind of the same name in a group is not served', async (t) => {
   t.is((await f.ask({ url: '/apis/example.com/v1/namespaces/default/gadgets' })).status, 404);
 });
 
-test('of two definitions written at once that want one kind only one gets it', async (t) => {
+test('when two CRDs with the same kind are created concurrently, only one gets the name', async (t) => {
   const f = await fixture();
   const other = definition([V1], { names: { plural: 'gadgets', kind: 'Widget' } });
   const body = { ...other, metadata: { name: 'gadgets.example.com' } };
-  // The first is planned already, and knows nothing of the second.
+  // Create the second CRD after the first write has been planned without knowing about it.
   f.replica.interfere(async () => {
     const answer = send(f.server.handle, { method: 'POST', url: CRDS, body });
     await answer.done;
@@ -494,7 +494,7 @@ test('of two definitions written at once that want one kind only one gets it', a
   );
 });
 
-test('a definition that is deleted waits for its objects and takes no new ones', async (t) => {
+test('a deleted CRD gets a cleanup finalizer and rejects new custom resources', async (t) => {
   const f = await defined(t);
   const gone = await f.ask({ method: 'DELETE', url: `${CRDS}/widgets.example.com` });
   t.is(gone.status, 200);
@@ -504,7 +504,7 @@ test('a definition that is deleted waits for its objects and takes no new ones',
   t.regex(refused.text, /create not allowed while custom resource definition is terminating/);
 });
 
-test('a watch ends when the definition is changed: by the old schema it would tell less than there is', async (t) => {
+test("a custom resource watch ends when its CRD's schema changes, so that new fields are not pruned from events", async (t) => {
   const f = await defined(t);
   const resource = { group: 'example.com', version: 'v1', resource: 'widgets' };
   const change = async (body: unknown): Promise<void> => {

@@ -2,7 +2,7 @@ import test from 'ava';
 import type { Http } from '#src/base/ports/http.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
-test('writes that a dead webhook refuses make one log line and a problem that names it, and no stack', async (t) => {
+test('writes rejected because a webhook is down cause one log line without a stack, and a health problem that names the webhook', async (t) => {
   const http = { fetch: () => Promise.reject(new Error('connection refused')) } as unknown as Http;
   const f = await serverFixture(undefined, { http });
   const webhook = {

@@ -2,7 +2,7 @@ import test from 'ava';
 import { Deadlines } from '#src/server/apiserver/deadlines.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-test('each request has its whole time, and all share one timer', (t) => {
+test('Deadlines gives each request its full timeout while sharing one timer', (t) => {
   const { clock, move, wakes } = byHand();
   const deadlines = new Deadlines(clock, 60);
   const over: string[] = [];

@@ -1,4 +1,7 @@
-/** What an endpoint does not write belongs to nobody new: a row for each kind with a status, and the subresources of Pods. */
+/**
+ * Tests that a field manager gains ownership only of the fields that its endpoint writes, for each kind with a status
+ * and for the Pod subresources.
+ */
 import test from 'ava';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
@@ -39,7 +42,7 @@ function collectionOf(kind: Kind): string {
 }
 
 test.serial(
-  'who applies a file with a status again neither conflicts with the controller nor takes from it',
+  're-applying a manifest that contains a status neither conflicts with the controller nor takes its fields',
   async (t) => {
     const url = '/apis/apps/v1/namespaces/default/deployments/web';
     const spec = { selector: { matchLabels: { a: 'b' } }, template: TEMPLATE };
@@ -64,7 +67,7 @@ test.serial(
 
 const TEMPLATE = { metadata: { labels: { a: 'b' } }, spec: { containers: [{ name: 'c', image: 'x' }] } };
 
-test.serial('pods/resize and pods/ephemeralcontainers own what they write, and write nothing else', async (t) => {
+test.serial('pods/resize and pods/ephemeralcontainers write and own only their own fields', async (t) => {
   const url = '/api/v1/namespaces/default/pods/resized';
   const limits = { cpu: '1', memory: '64Mi' };
   const container = { name: 'c', image: 'x', resources: { limits, requests: limits } };
@@ -90,12 +93,13 @@ test.serial('pods/resize and pods/ephemeralcontainers own what they write, and w
   t.deepEqual(Object.keys(ownedBy(debugged.json as Shown, 'debugger')['f:spec'] as Json), ['f:ephemeralContainers']);
 });
 
-// After the others: a quota among them holds back Pods.
+// The counter for object names. These tests run after the others, because one of them creates a ResourceQuota that
+// blocks Pods.
 let count = 0;
 for (const kind of withStatus) {
   const key = `${kind.apiVersion} ${kind.kind}`;
   test.serial(
-    `${key}: a status in an applied file, and labels and spec applied to /status, are not owned`,
+    `${key}: an apply does not take ownership of status, and an apply to /status does not take labels or spec`,
     async (t) => {
       const example = KIND_EXAMPLES[key] ?? {};
       const name = ((example['metadata'] as Json | undefined)?.['name'] as string | undefined) ?? `e${(count += 1)}`;

@@ -1,4 +1,6 @@
-/** The manifests that come with the program are accepted as they are: no field misspelt, none unknown. */
+/**
+ * Tests that the example manifests shipped with Kontiki are accepted as they are, with no misspelt or unknown field.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';

@@ -1,4 +1,7 @@
-/** Requests of another cluster, which may be sent by anybody who runs it, and its answers. */
+/**
+ * Tests of requests proxied from another cluster, which anyone who runs that cluster may send, and of that cluster's
+ * responses.
+ */
 import test from 'ava';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { answerFar, passToCluster, type FarRequest } from '#src/server/apiserver/far-clusters.ts';
@@ -8,7 +11,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** The other side says `lines`; what is written to it is kept. */
+/** Returns a stream that yields `lines` and records what is written to it. */
 function streamOf(...lines: string[]): { stream: ByteStream; written: () => string } {
   const sent: string[] = [];
   const stream: ByteStream = {
@@ -40,7 +43,7 @@ async function answered(request: Partial<FarRequest>): Promise<{ asked: HttpOpen
   return { asked, written: written() };
 }
 
-test('a request comes as the visitor that this cluster has named, whatever its headers say', async (t) => {
+test('a request from another cluster runs as the remote user that this cluster assigned, whatever its headers say', async (t) => {
   const headers = {
     'Impersonate-User': 'system:apiserver',
     'IMPERSONATE-GROUP': 'system:masters',
@@ -58,13 +61,13 @@ test('a request comes as the visitor that this cluster has named, whatever its h
 });
 
 for (const url of ['@192.0.2.1/', '.example.com/', '', '/a b', '/a\r\nx: y'])
-  test(`no other server is asked by the path ${JSON.stringify(url)}`, async (t) => {
+  test(`a request from another cluster cannot reach another server through the path ${JSON.stringify(url)}`, async (t) => {
     const { asked, written } = await answered({ url });
     t.deepEqual(asked, []);
     t.regex(written, /^\{"status":403/);
   });
 
-test('an answer sets no cookies, and its page may run nothing', async (t) => {
+test('a response from another cluster cannot set cookies or run scripts in the browser', async (t) => {
   const head = { status: 200, headers: { 'content-type': 'text/html', 'set-cookie': 'a=b', location: '/ui' } };
   const { stream } = streamOf(`${JSON.stringify(head)}\n<script>`, '</script>');
   const said: unknown[] = [];

@@ -1,6 +1,6 @@
 /**
- * What a hostile client may send to a listening server: each request gets the right refusal or a closed connection,
- * memory stays bounded, and the next honest request is answered.
+ * Tests of what a hostile client may send to a listening API server. Each request must get the right error or a closed
+ * connection, memory must stay bounded, and the next valid request must be served.
  */
 import { once } from 'node:events';
 import { constants, connect as connectHttp2 } from 'node:http2';
@@ -19,12 +19,12 @@ const MAPS = '/api/v1/namespaces/default/configmaps';
 let server: RealServer;
 let heldBefore = 0;
 
-/** What is reachable, after the garbage has gone. */
+/** Returns the bytes still reachable after garbage collection. */
 function heldBytes(): number {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   collect();
-  // The bytes of buffers that the first finds go with the second.
+  // Buffers found dead by the first collection are freed only by the second.
   collect();
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external;
@@ -48,12 +48,12 @@ function dial(protocols: string[] = ['http/1.1']): Promise<TLSSocket> {
 }
 
 interface Answer {
-  /** 'closed': without an answer. */
+  /** The HTTP status, or 'closed' if the connection closed without a response. */
   status: number | 'closed';
   text: string;
 }
 
-/** Sends bytes as they are and reads until the connection ends or an answer is whole. */
+/** Sends raw bytes and reads until the connection closes or the response is complete. */
 async function raw(...pieces: (string | Uint8Array)[]): Promise<Answer> {
   const socket = await dial();
   const chunks: Buffer[] = [];
@@ -66,7 +66,7 @@ async function raw(...pieces: (string | Uint8Array)[]): Promise<Answer> {
     };
     socket.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
-      // Answers may repeat a megabyte: only their first parts are looked at again and again.
+      // A response may echo a megabyte, so re-parse only until its head is complete.
       left = left === undefined ? missingOf(Buffer.concat(chunks)) : left - chunk.length;
       if (left !== undefined && left <= 0) done();
     });
@@ -81,7 +81,7 @@ async function raw(...pieces: (string | Uint8Array)[]): Promise<Answer> {
   return { status: status === undefined ? 'closed' : Number(status), text: all.toString() };
 }
 
-/** How many bytes of the answer are still to come; undefined until its head says so. */
+/** Returns how many bytes of the response are still missing, or undefined until its head gives the length. */
 function missingOf(bytes: Buffer): number | undefined {
   const end = bytes.indexOf('\r\n\r\n');
   const length = /^content-length: (\d+)/im.exec(bytes.subarray(0, Math.max(end, 0)).toString('latin1'))?.[1];
@@ -118,7 +118,7 @@ const patch = (type: string) => ({ 'content-type': `application/${type}` });
 const envelope = (...bytes: number[]): Uint8Array => Uint8Array.from([0x6b, 0x38, 0x73, 0x00, ...bytes]);
 const bomb = gzipSync(Buffer.alloc(64 * 1024 * 1024, 'a'));
 
-/** Ten times the line before, so many times. */
+/** Builds a YAML "billion laughs" bomb: each of `levels` lines references the previous line ten times. */
 const laughs = (levels: number): string =>
   Array.from({ length: levels }, (_, i) => `a${i}: &a${i} [${`${i === 0 ? 'x' : `*a${i - 1}`},`.repeat(10)}]\n`).join(
     '',
@@ -261,7 +261,7 @@ const corpus: [what: string, request: (string | Uint8Array)[], answers: (number 
   ['a tunnel', ['CONNECT example.com:443 HTTP/1.1\r\nhost: x\r\n\r\n'], [400, 404, 405, 'closed']],
 ];
 
-test.serial('the object that is attacked', async (t) => {
+test.serial('the ConfigMap that the hostile requests target is created', async (t) => {
   t.is((await raw(...post(map('{"k":"v"}', 'victim')))).status, 201);
 });
 
@@ -273,37 +273,43 @@ for (const [what, request, answers] of corpus) {
   });
 }
 
-test.serial('keys of Object.prototype are keys like others', async (t) => {
-  const data = '{"__proto__":"a","constructor":"b","toString":"c"}';
-  t.is((await raw(...post(map(data, 'proto')))).status, 201);
-  const merge = requestOf(
-    `PATCH ${MAPS}/proto`,
-    '{"data":{"__proto__":"d","hasOwnProperty":"e"}}',
-    patch('merge-patch+json'),
-  );
-  t.is((await raw(...merge)).status, 200);
-  const { text } = await raw(...requestOf(`GET ${MAPS}/proto`));
-  for (const pair of ['"__proto__":"d"', '"constructor":"b"', '"toString":"c"', '"hasOwnProperty":"e"'])
-    t.true(text.includes(pair), `${pair} in ${text}`);
-  t.is((Object.prototype as Record<string, unknown>)['polluted'], undefined);
-});
+test.serial(
+  'map keys such as __proto__ and constructor are stored as ordinary keys and do not pollute Object.prototype',
+  async (t) => {
+    const data = '{"__proto__":"a","constructor":"b","toString":"c"}';
+    t.is((await raw(...post(map(data, 'proto')))).status, 201);
+    const merge = requestOf(
+      `PATCH ${MAPS}/proto`,
+      '{"data":{"__proto__":"d","hasOwnProperty":"e"}}',
+      patch('merge-patch+json'),
+    );
+    t.is((await raw(...merge)).status, 200);
+    const { text } = await raw(...requestOf(`GET ${MAPS}/proto`));
+    for (const pair of ['"__proto__":"d"', '"constructor":"b"', '"toString":"c"', '"hasOwnProperty":"e"'])
+      t.true(text.includes(pair), `${pair} in ${text}`);
+    t.is((Object.prototype as Record<string, unknown>)['polluted'], undefined);
+  },
+);
 
-test.serial('a watch asked for until the end of days is one, and one below nothing ends at once', async (t) => {
-  const forEver = await dial();
-  const seen: string[] = [];
-  forEver.on('data', (chunk: Buffer) => seen.push(chunk.toString()));
-  forEver.write(requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=999999999999`)[0] as string);
-  t.is((await raw(...post(map('{}', 'seen')))).status, 201);
-  const until = Date.now() + ANSWER_MS;
-  while (!seen.join('').includes('"name":"seen"') && Date.now() < until)
-    await new Promise((done) => setTimeout(done, 10));
-  t.true(seen.join('').includes('"name":"seen"'), 'it is still open');
-  forEver.destroy();
-  const none = await raw(...requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=-5`, '', { connection: 'close' }));
-  t.true(none.status === 200 || none.status === 400);
-});
+test.serial(
+  'a watch with a huge timeoutSeconds stays open, and one with a negative timeout ends at once',
+  async (t) => {
+    const forEver = await dial();
+    const seen: string[] = [];
+    forEver.on('data', (chunk: Buffer) => seen.push(chunk.toString()));
+    forEver.write(requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=999999999999`)[0] as string);
+    t.is((await raw(...post(map('{}', 'seen')))).status, 201);
+    const until = Date.now() + ANSWER_MS;
+    while (!seen.join('').includes('"name":"seen"') && Date.now() < until)
+      await new Promise((done) => setTimeout(done, 10));
+    t.true(seen.join('').includes('"name":"seen"'), 'it is still open');
+    forEver.destroy();
+    const none = await raw(...requestOf(`GET ${MAPS}?watch=1&timeoutSeconds=-5`, '', { connection: 'close' }));
+    t.true(none.status === 200 || none.status === 400);
+  },
+);
 
-test.serial('bodies that never come hold nobody else up', async (t) => {
+test.serial('requests whose bodies never arrive do not block other clients', async (t) => {
   const slow = await Promise.all(
     Array.from({ length: 60 }, async () => {
       const socket = await dial();
@@ -319,7 +325,7 @@ test.serial('bodies that never come hold nobody else up', async (t) => {
   await stillServes(t);
 });
 
-test.serial('streams opened and reset by the hundred, and header floods over HTTP/2', async (t) => {
+test.serial('the API server keeps serving after hundreds of HTTP/2 stream resets and header floods', async (t) => {
   const { port, authorityPem, certificatePem, privateKeyPem } = server;
   const options = { ca: authorityPem, cert: certificatePem, key: privateKeyPem };
   const session = connectHttp2(`https://127.0.0.1:${port}`, options);
@@ -340,20 +346,23 @@ test.serial('streams opened and reset by the hundred, and header floods over HTT
   await stillServes(t);
 });
 
-test.serial('cert-manager asks HEAD over HTTP/2 whether the API is there before it starts', async (t) => {
-  const { port, authorityPem, certificatePem, privateKeyPem } = server;
-  const options = { ca: authorityPem, cert: certificatePem, key: privateKeyPem };
-  const session = connectHttp2(`https://127.0.0.1:${port}`, options);
-  for (const path of ['/livez/ping', '/version', '/healthz']) {
-    const stream = session.request({ ':method': 'HEAD', ':path': path });
-    const [head] = (await once(stream, 'response')) as [{ ':status': number; 'content-length': string }];
-    t.is(head[':status'], 200, path);
-    t.true(Number(head['content-length']) > 0);
-  }
-  session.destroy();
-});
+test.serial(
+  "HEAD requests for health and version succeed over HTTP/2, as cert-manager's startup check needs",
+  async (t) => {
+    const { port, authorityPem, certificatePem, privateKeyPem } = server;
+    const options = { ca: authorityPem, cert: certificatePem, key: privateKeyPem };
+    const session = connectHttp2(`https://127.0.0.1:${port}`, options);
+    for (const path of ['/livez/ping', '/version', '/healthz']) {
+      const stream = session.request({ ':method': 'HEAD', ':path': path });
+      const [head] = (await once(stream, 'response')) as [{ ':status': number; 'content-length': string }];
+      t.is(head[':status'], 200, path);
+      t.true(Number(head['content-length']) > 0);
+    }
+    session.destroy();
+  },
+);
 
-test.serial('a long list is compressed for those who accept it, and the same', async (t) => {
+test.serial('a long list is gzipped for clients that accept it, with identical content', async (t) => {
   const value = JSON.stringify('x'.repeat(200_000));
   for (const name of ['long-a', 'long-b']) t.is((await raw(...post(map(`{"k":${value}}`, name)))).status, 201);
   const { port, authorityPem, certificatePem, privateKeyPem } = server;
@@ -385,7 +394,7 @@ test.serial('a long list is compressed for those who accept it, and the same', a
   t.is(gunzipSync(small.body).toString(), plain.body.toString());
 });
 
-test.serial('after all of it memory has not grown beyond a bound', (t) => {
+test.serial("the API server's memory stays bounded after all the hostile requests", (t) => {
   const growth = heldBytes() - heldBefore;
   t.true(growth < GROWTH_BYTES_MAX, `${Math.round(growth / 1024 / 1024)} MiB are still held`);
   const peak = process.resourceUsage().maxRSS * 1024;

@@ -1,11 +1,14 @@
-/** The proxy's HTTP/1.1: whatever a server says, in whatever pieces, ends in an answer or a fault. */
+/**
+ * Tests of the proxy's HTTP/1.1 client: whatever a server sends, however it is fragmented, the result is a response or
+ * a `Fault`.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { askOver, type Answer } from '#src/server/apiserver/http-client.ts';
 import { isFault } from '#src/base/fault.ts';
 
-/** A server that has said this, cut at these places. */
+/** Returns a stream that yields `bytes`, split at the given positions. */
 function saying(bytes: Uint8Array, cuts: number[]): ByteStream {
   let at = 0;
   let i = 0;
@@ -40,7 +43,7 @@ for (const [what, head, body, want] of [
   ['no body', 'HTTP/1.1 204 No Content\r\nContent-Length: 5', 'hello', ''],
   ['interim answers', 'HTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 1', 'a', 'a'],
 ] as const) {
-  test(`an answer of ${what}, however it is cut`, async (t) => {
+  test(`the HTTP client parses a response with ${what}, however it is fragmented`, async (t) => {
     const bytes = Buffer.from(`${head}\r\n\r\n${body}`);
     await fc.assert(
       fc.asyncProperty(anyCuts, async (cuts) => {
@@ -50,7 +53,7 @@ for (const [what, head, body, want] of [
   });
 }
 
-test('random bytes behind a head, or instead of one, end in an answer or a fault', async (t) => {
+test('random bytes after or instead of a response head give a response or an HTTP_UPSTREAM fault', async (t) => {
   const beginnings = [
     '',
     'HTTP/1.1 200 OK\r\n',
@@ -73,7 +76,7 @@ test('random bytes behind a head, or instead of one, end in an answer or a fault
   );
 });
 
-test('a request whose head would be two is not sent', async (t) => {
+test('the HTTP client refuses to send a header value that contains a line break', async (t) => {
   const headers: [string, string][] = [['X', 'a\r\nHost: other']];
   await t.throwsAsync(askOver(saying(new Uint8Array(), [1]), { ...request, headers }), {
     code: 'HTTP_UPSTREAM',

@@ -28,7 +28,7 @@ function slow(headers: Record<string, string> = { 'content-length': '10' }): Slo
   return { request, arrive: () => resolve(new Uint8Array(10)), fail: reject };
 }
 
-test('a user is refused beyond his bodies, heard again when one arrives or fails; others never wait for him', async (t) => {
+test('BodyReader rejects a user with too many pending bodies until one arrives or fails, without delaying other users', async (t) => {
   const bodyReader = new BodyReader();
   const bodies = Array.from({ length: READING_PER_USER_MAX }, () => slow());
   const taken = bodies.map(async ({ request }) => await bodyReader.take('eve', request));
@@ -51,7 +51,7 @@ test('a user is refused beyond his bodies, heard again when one arrives or fails
   await Promise.all(taken);
 });
 
-test('bytes that may come count as announced; chunks as the most a body may be', async (t) => {
+test('BodyReader counts a pending body at its announced length, and a chunked body at the maximum body size', async (t) => {
   const bodyReader = new BodyReader();
   const chunked = { 'transfer-encoding': 'chunked', 'content-type': 'application/json' };
   const fits = Math.floor(READING_BYTES_PER_USER_MAX / BODY_BYTES_MAX);
@@ -64,7 +64,7 @@ test('bytes that may come count as announced; chunks as the most a body may be',
   await Promise.all(taken);
 });
 
-test('a small body, such as a heartbeat, is read while large ones of other users take all bytes', async (t) => {
+test("BodyReader reads a small body, such as a heartbeat, while other users' large bodies use up the byte budget", async (t) => {
   const bodyReader = new BodyReader();
   const megabyte = { 'content-length': String(2 ** 20) };
   const bodies = Array.from({ length: READING_BYTES_MAX / 2 ** 20 }, () => slow(megabyte));

@@ -1,4 +1,4 @@
-/** One good object of every stored kind, through all that can be done with it. */
+/** Runs one valid object of every stored kind through every API operation. */
 import test from 'ava';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { KINDS, unattendedWarnings, type Kind } from '#src/api/kinds.ts';
@@ -14,7 +14,7 @@ async function fixture() {
   const f = await apiFixture();
   const version = { major: '1', minor: '36', gitVersion: 'v1.36.0', gitCommit: '', gitTreeState: '', buildDate: '' };
   const server = createApiServer({
-    http: undefined as unknown as Http, // only `start` uses it
+    http: undefined as unknown as Http, // Only `start` uses the HTTP port, and these tests never call it.
     clock: f.clock,
     log: f.log,
     registry: f.registry,
@@ -38,7 +38,7 @@ const APPLY = { 'content-type': 'application/apply-patch+yaml' };
 
 for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs.includes('get'))) {
   const id = `${kind.apiVersion} ${kind.kind}`;
-  test(`${id}: made, read, changed, applied, listed, deleted`, async (t) => {
+  test(`${id} can be created, read, updated, applied, listed and deleted`, async (t) => {
     const ask = await fixture();
     const example = KIND_EXAMPLES[id];
     if (example === undefined) return t.fail('it has no example');
@@ -92,7 +92,8 @@ for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs
     }
     const deleted = await ask({ method: 'DELETE', url: one, body: { propagationPolicy: 'Background' } });
     t.is(deleted.status, 200, deleted.text);
-    // A namespace is emptied first, and so is a definition; claims, volumes and their attributes wait for their controllers.
+    // These kinds are not deleted at once: a Namespace or CRD is emptied first, and claims, volumes and volume
+    // attributes wait for their controllers.
     const isEmptied = [
       'Namespace',
       'CustomResourceDefinition',

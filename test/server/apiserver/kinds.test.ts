@@ -1,4 +1,7 @@
-/** Every built-in kind over HTTP: no body makes the server stumble, and what is special about a kind is there. */
+/**
+ * Tests of every built-in kind over HTTP: no request body causes an internal error, and each kind's special behaviour
+ * works.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
@@ -28,7 +31,7 @@ const VERSION = {
 async function fixture() {
   const f = await apiFixture();
   const server = createApiServer({
-    http: undefined as unknown as Http, // only `start` uses it
+    http: undefined as unknown as Http, // Only `start` uses the HTTP port, and these tests never call it.
     clock: f.clock,
     log: f.log,
     registry: f.registry,
@@ -49,7 +52,10 @@ function collectionOf(kind: Kind): string {
 
 const BODIES_PER_KIND = isLong ? 12 : 4;
 
-/** Objects of the type with a name that is right, or anything; as JSON or as protobuf, whole or not. */
+/**
+ * Generates request bodies: objects of the kind with a valid name, or arbitrary values, as JSON or protobuf, complete
+ * or truncated.
+ */
 function bodiesOf(kind: Kind): fc.Arbitrary<{ body: string | Uint8Array; headers: Record<string, string> }> {
   const typed = arbitraryObject(kind.typeName).map((random) => ({
     ...random,
@@ -75,7 +81,7 @@ function bodiesOf(kind: Kind): fc.Arbitrary<{ body: string | Uint8Array; headers
 }
 
 for (const kind of KINDS.filter((one) => one.verbs.includes('create'))) {
-  test(`${kind.apiVersion} ${kind.kind}: whatever the body, never a 500`, async (t) => {
+  test(`${kind.apiVersion} ${kind.kind}: no random request body causes status 500`, async (t) => {
     const f = await fixture();
     const url = collectionOf(kind);
     for (const [seed, sent] of fc.sample(bodiesOf(kind), { numRuns: BODIES_PER_KIND, seed: 7 }).entries()) {
@@ -89,7 +95,7 @@ for (const kind of KINDS.filter((one) => one.verbs.includes('create'))) {
           headers: { 'content-type': 'application/merge-patch+json' },
         },
         ...kind.subresources.flatMap(({ name, verbs }): FakeRequest[] =>
-          // A proxy's answers are those of what is behind it.
+          // Skip the proxy subresource, whose responses come from its backend.
           verbs.includes('update') && name !== 'proxy' ? [{ method: 'PUT', url: `${url}/x/${name}`, ...sent }] : [],
         ),
         { url, headers: { accept: 'application/json;as=Table;v=v1;g=meta.k8s.io' } },
@@ -112,7 +118,7 @@ const JOB = {
   spec: { template: { spec: { restartPolicy: 'Never', containers: [{ name: 'c', image: 'i' }] } } },
 };
 
-test('a Job is deleted without its Pods unless one says so, with a warning', async (t) => {
+test('deleting a Job orphans its Pods with a warning, unless a propagation policy is given', async (t) => {
   const f = await fixture();
   const url = '/apis/batch/v1/namespaces/default/jobs';
   t.is((await f.ask({ method: 'POST', url, body: JOB })).status, 201);
@@ -125,7 +131,7 @@ test('a Job is deleted without its Pods unless one says so, with a warning', asy
   t.is((await f.ask({ url: `${url}/k` })).status, 404);
 });
 
-test('Jobs are found by how many of their Pods succeeded', async (t) => {
+test('Jobs can be selected by their number of succeeded Pods', async (t) => {
   const f = await fixture();
   const url = '/apis/batch/v1/namespaces/default/jobs';
   for (const name of ['j', 'k']) await f.ask({ method: 'POST', url, body: { ...JOB, metadata: { name } } });
@@ -144,7 +150,7 @@ test('Jobs are found by how many of their Pods succeeded', async (t) => {
   );
 });
 
-test('status is dropped from what is made, the spec from what is written to status', async (t) => {
+test("a create ignores the object's status, and a write to /status ignores its spec", async (t) => {
   const f = await fixture();
   const url = '/apis/batch/v1/namespaces/default/jobs';
   const made = await f.ask({ method: 'POST', url, body: { ...JOB, status: { succeeded: 7 } } });
@@ -166,7 +172,7 @@ test('status is dropped from what is made, the spec from what is written to stat
   t.like(changed.json, { spec: { parallelism: 5 }, status: { active: 1 }, metadata: { generation: 2 } });
 });
 
-test('POST bindings binds the Pod that the body names', async (t) => {
+test('a POST to the bindings resource binds the Pod that the body names', async (t) => {
   const f = await fixture();
   const pods = '/api/v1/namespaces/default/pods';
   const pod = {
@@ -182,7 +188,7 @@ test('POST bindings binds the Pod that the body names', async (t) => {
   t.like((await f.ask({ url: `${pods}/p` })).json, { spec: { nodeName: 'n1' } });
 });
 
-test('a Binding brings labels and annotations, and may insist on the version of the Pod that it was decided for', async (t) => {
+test('a Binding copies its labels and annotations to the Pod, and honours a resourceVersion precondition', async (t) => {
   const f = await fixture();
   const pods = '/api/v1/namespaces/default/pods';
   const spec = { containers: [{ name: 'c', image: 'i' }] };
@@ -210,7 +216,7 @@ test('a Binding brings labels and annotations, and may insist on the version of 
   t.like((await f.ask({ url: `${pods}/p` })).json, { metadata, spec: { nodeName: 'n1' } });
 });
 
-test("a request for a certificate is its sender's; approval and status keep to their conditions", async (t) => {
+test('a CertificateSigningRequest records its real requester, and approval conditions can be set only through /approval', async (t) => {
   const f = await fixture();
   const url = '/apis/certificates.k8s.io/v1/certificatesigningrequests';
   const pem = '-----BEGIN CERTIFICATE REQUEST-----\nMAA=\n-----END CERTIFICATE REQUEST-----\n';
@@ -353,7 +359,7 @@ const questions: [string, FakeRequest, number, RegExp][] = [
   ],
 ];
 for (const [what, request, status, answer] of questions) {
-  test(`a question about ${what}`, async (t) => {
+  test(`an access review gets the expected response: ${what}`, async (t) => {
     const f = await fixture();
     const answered = await f.ask({ ...request, method: 'POST', url: `${REVIEWS}/${request.url}` });
     t.is(answered.status, status, answered.text);
@@ -361,7 +367,7 @@ for (const [what, request, status, answer] of questions) {
   });
 }
 
-test('a token is judged by whoever knows tokens', async (t) => {
+test('a TokenReview rejects an invalid token, requires a token, and allows only POST', async (t) => {
   const f = await fixture();
   const url = '/apis/authentication.k8s.io/v1/tokenreviews';
   const body = (spec: Json): Json => ({ apiVersion: 'authentication.k8s.io/v1', kind: 'TokenReview', spec });
@@ -372,7 +378,7 @@ test('a token is judged by whoever knows tokens', async (t) => {
   t.is((await f.ask({ url })).status, 405);
 });
 
-test('OpenAPI describes all that is served: watches, groups, versions, proxies, and the options of streams', async (t) => {
+test('OpenAPI describes all served paths: watches, groups, versions, proxies, and the options of log and exec', async (t) => {
   const f = await fixture();
   const { paths } = (await f.ask({ url: '/openapi/v2' })).json as {
     paths: Record<string, Record<string, { parameters?: { name: string; in: string }[] }>>;
@@ -404,7 +410,7 @@ test('OpenAPI describes all that is served: watches, groups, versions, proxies, 
   }
 });
 
-test('OpenAPI v2 says in protobuf what it says in JSON', async (t) => {
+test('the protobuf form of OpenAPI v2 has the same paths and definitions as the JSON form', async (t) => {
   const f = await fixture();
   const swagger = (await f.ask({ url: '/openapi/v2' })).json as {
     definitions: Record<string, { properties?: Json }>;
@@ -437,7 +443,7 @@ test('OpenAPI v2 says in protobuf what it says in JSON', async (t) => {
   const definitions = new Map<string, string[]>();
   const paths: string[] = [];
   const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
-  /** NamedX {1 name, 2 value}. */
+  /** Parses a NamedX protobuf message, with the name in field 1 and the value in field 2. */
   const named = (bytes: Uint8Array): { name: string; value: Uint8Array } => {
     const wire = new ProtobufReader(bytes);
     const found = { name: '', value: new Uint8Array() };
@@ -476,7 +482,7 @@ test('OpenAPI v2 says in protobuf what it says in JSON', async (t) => {
     t.true(definitions.has(name), name);
 });
 
-test('the name of bytes changes with every bit of them', (t) => {
+test('hashOf changes when any bit of its input changes', (t) => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 40 }), fc.nat(), fc.nat(7), (bytes, at, bit) => {
       const other = bytes.slice();

@@ -1,4 +1,7 @@
-/** The real kubectl against built-in kinds: what it lists, makes, explains, shows and refuses, beyond test/compat/transcripts/kinds.txt. */
+/**
+ * Tests of the real kubectl against built-in kinds: listing, creating, explaining, describing and errors, beyond what
+ * test/compat/transcripts/kinds.txt covers.
+ */
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';
@@ -68,7 +71,9 @@ const TOKEN_REVIEW =
 
 type Step = [string, RegExp, string?];
 
-/** What transcripts of test/compat ask kubectl too, or other tests ask the server without kubectl: a whole test run leaves it to them. */
+/**
+ * Marks a step that the transcripts of test/compat or other server tests also cover. Only long test runs include it.
+ */
 const elsewhere = (...step: Step): Step[] => (isLong ? [step] : []);
 
 const steps: Step[] = [
@@ -83,7 +88,7 @@ const steps: Step[] = [
     'get job hello -n tour -o jsonpath={.spec.selector.matchLabels}',
     /batch\.kubernetes\.io\/controller-uid/,
   ),
-  // Each call of kubectl first reads what the server has, so what can be made or shown together is.
+  // Each kubectl call starts with discovery, so objects are created and shown together where possible.
   [
     'create -n tour -f -',
     /cronjob\.batch\/nightly created[^]*memory created[^]*persistentvolume\/disk created[^]*certificates\.k8s\.io\/jane created/,
@@ -119,11 +124,12 @@ const steps: Step[] = [
     'get horizontalpodautoscalers.v1.autoscaling memory -n tour -o jsonpath={.metadata.annotations}',
     /autoscaling\.alpha\.kubernetes\.io\/metrics.*targetAverageValue.*100Mi/,
   ],
-  // A client of v1 that writes back what it read loses nothing of v2.
+  // A v1 client that writes back what it read must not lose any v2 field.
   ['annotate horizontalpodautoscalers.v1.autoscaling memory -n tour a=b', /annotate/],
   ['get hpa -n tour', /memory: <unknown>\/100Mi[^]*web +Deployment\/web +cpu: <unknown>\/70% +1 +5 +0/],
   ['apply -n tour -f -', /statefulset\.apps\/db created/, STATEFUL_SET],
-  // kubectl sends the claim templates whenever they have defaults (as against Kubernetes); nothing changes by it.
+  // kubectl resends the claim templates whenever they have defaults, as it does against Kubernetes. This changes
+  // nothing.
   ['apply -n tour -f -', /statefulset\.apps\/db configured/, STATEFUL_SET],
   ...elsewhere('get sts db -n tour -o jsonpath={.metadata.generation}', /^1$/),
   ...elsewhere(
@@ -134,7 +140,7 @@ const steps: Step[] = [
   ['scale sts db -n tour --replicas=3', /scaled/],
   ['get sts db -n tour --subresource=scale', /NAME +DESIRED +AVAILABLE +AGE\s+db +3 +0/],
   ['get sts db -n tour --subresource=status', /NAME +READY +AGE\s+db +0\/3/],
-  // By the one change of its scale.
+  // The generation has increased only once, through the change of scale.
   [
     'get sts db -n tour -o jsonpath={.spec.volumeClaimTemplates[0].kind}{.metadata.generation}',
     /^PersistentVolumeClaim2$/,
@@ -170,19 +176,22 @@ const steps: Step[] = [
   ['get tokenreviews', /MethodNotAllowed/],
 ];
 
-/** kubectl before 1.28 has no whoami; the columns are the server's whoever asks. */
+/**
+ * Whether this kubectl version supports a command. kubectl before 1.28 has no whoami. Columns come from the server, so
+ * they are the same for every version.
+ */
 function isFor(binary: string, command: string): boolean {
   return !(binary.endsWith('1.27') && (command.startsWith('auth whoami') || command.startsWith('create --validate')));
 }
 
-// Columns and messages are the server's: the newest sees them all.
+// The kubectl binaries to test. Columns and messages come from the server, so ordinary runs use only the newest.
 const binaries = kubectls(27)
   .map(({ path }) => path)
   .slice(isLong ? 0 : -1);
-// Without any: one row, so that it is told that there is none.
+// If there is no kubectl, still declare one test, so that the missing binary is reported.
 for (const binary of binaries.length === 0 ? ['kubectl'] : binaries) {
   needs('kubectl', binaries.length > 0, { serial: true })(
-    `${binary.split('/').at(-1)} makes and shows built-in kinds as against Kubernetes`,
+    `${binary.split('/').at(-1)} creates and shows built-in kinds as it does against Kubernetes`,
     async (t) => {
       t.timeout(900_000);
       const running = await startKubectlServer(binary);

@@ -1,6 +1,6 @@
 /**
- * The real kubectl against the server over the real Http driver, on loopback. Which kubectl: the one on
- * PATH and its siblings `kubectl.1.NN`; without any the test is skipped, with the reason, and fails under CI.
+ * Tests of the real kubectl against the API server over the real Http driver, on loopback. They use the kubectl on PATH
+ * and its siblings `kubectl.1.NN`. Without any, the test is skipped with a reason, or fails under CI.
  */
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { ExecRequest } from '#src/server/apiserver/pod-exec.ts';
@@ -10,7 +10,7 @@ import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
-/** A kubelet that answers exec with its command, or as a shell that ends with 3, and has one line of log. */
+/** A fake kubelet. Its exec echoes the command or acts as a shell that exits with 3, and its log has one line. */
 const kubelet = {
   openStream: async (_node: string, method: string, header: unknown): Promise<ByteStream> => {
     const encoder = new TextEncoder();
@@ -55,7 +55,7 @@ spec:
       containers: [{name: main, image: nginx, ports: [{containerPort: 80}]}]
 `;
 
-/** A definition and an object of it, as a user meets them. */
+/** Returns the kubectl steps with which a user works with a CRD and one of its objects. */
 function customResourceSteps(): [string, RegExp, string?][] {
   const definition = `
 apiVersion: apiextensions.k8s.io/v1
@@ -123,7 +123,10 @@ spec: {cronSpec: "* * * * */5"}
   ];
 }
 
-/** A whole test run leaves them to test/compat/transcripts, where kubectl says the same to a real cluster. */
+/**
+ * Everyday kubectl steps. Ordinary test runs leave them to test/compat/transcripts, which run the same commands against
+ * a real cluster.
+ */
 const everyday: [string, RegExp, string?][] = [
   ['version', /Server Version: v1\.36\.0\+kontiki/],
   ['api-resources', /deployments +deploy +apps\/v1 +true +Deployment/],
@@ -159,21 +162,22 @@ const everyday: [string, RegExp, string?][] = [
 
 const CREATE_NAMESPACE: (typeof everyday)[0] = ['create ns tour', /namespace\/tour created/];
 
-/** Until 1.29 kubectl comes with SPDY, later with a WebSocket. */
+/** The exec steps. kubectl uses SPDY up to 1.29 and a WebSocket in later versions. */
 const execSteps: typeof everyday = [
   ['exec b -n tour -- echo hello', /^ran echo hello$/m],
   ['exec b -n tour -- fail', /command terminated with exit code 3/],
   ['exec b -n tour -c other -- ls', /container other is not valid for pod b/],
 ];
 
-// The oldest, which reads other documents of the server, plays its transcripts in test/compat/clients.test.ts.
+// The kubectl binaries to test. The oldest version, which reads different discovery documents, runs its transcripts in
+// test/compat/clients.test.ts.
 const binaries = kubectls(29)
   .map(({ path }) => path)
   .slice(isLong ? 0 : -1);
-// Without any: one row, so that it is told that there is none.
+// If there is no kubectl, still declare one test, so that the missing binary is reported.
 for (const binary of binaries.length === 0 ? ['kubectl'] : binaries) {
   needs('kubectl', binaries.length > 0, { serial: true })(
-    `${binary.split('/').at(-1)} works as against Kubernetes`,
+    `${binary.split('/').at(-1)} works against Kontiki as it does against Kubernetes`,
     async (t) => {
       t.timeout(900_000);
       const running = await startKubectlServer(binary, kubelet);

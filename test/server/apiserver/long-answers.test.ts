@@ -1,4 +1,7 @@
-/** Long answers over real connections: buffers are used again, so many at once must not see each other's bytes. */
+/**
+ * Tests of long responses over real connections. Buffers are reused, so concurrent responses must not get each other's
+ * bytes.
+ */
 import test from 'ava';
 import { connect } from 'node:http2';
 import { request } from 'node:https';
@@ -13,7 +16,9 @@ function tlsOf(server: RealServer): { ca: string; cert: string; key: string } {
   return { ca: server.authorityPem, cert: server.certificatePem, key: server.privateKeyPem };
 }
 
-/** `slow`: the reader stops for a while after each chunk, so that the server's buffers fill. */
+/**
+ * Sends a request over HTTP/1.1. With `slow`, the reader pauses after each chunk, so that the server's buffers fill.
+ */
 function overHttp1(
   server: RealServer,
   asked: { method?: string; path: string; body?: string; gzip?: boolean; slow?: boolean },
@@ -41,7 +46,7 @@ function overHttp1(
   });
 }
 
-/** Goes away in the middle. */
+/** Sends a request and disconnects in the middle of the response. */
 function brokenOff(server: RealServer, path: string): Promise<void> {
   return new Promise((resolve) => {
     const options = { host: '127.0.0.1', port: server.port, path, agent: false, ...tlsOf(server) };
@@ -70,7 +75,7 @@ function overHttp2(server: RealServer, path: string, count: number): Promise<str
   return Promise.all(Array.from({ length: count }, one)).finally(() => session.destroy());
 }
 
-test('many long lists at once, plain, compressed, slow, over HTTP/2 and broken off, are each whole', async (t) => {
+test('concurrent long lists stay intact when plain, compressed, slow, HTTP/2 and aborted responses are mixed', async (t) => {
   const server = await realServer();
   for (let at = 0; at < OBJECTS; at += 1) {
     const name = `long-${at}`;

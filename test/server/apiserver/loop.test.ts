@@ -1,4 +1,7 @@
-/** What keeps the event loop free: one encode for all watchers, slices, turns. Counted, never timed. */
+/**
+ * Tests of what keeps the event loop responsive: one encoding for all watchers, and work split across event-loop turns.
+ * The tests count operations and never measure time.
+ */
 import test from 'ava';
 import { STEPS_A_TURN } from '#src/server/apiserver/openapi-v2.ts';
 import { FrameCache } from '#src/server/apiserver/watch-answer.ts';
@@ -11,7 +14,7 @@ import { serverFixture, type ServerFixture } from '#test/support/server-fixture.
 const PATH = '/api/v1/namespaces/default/configmaps';
 const TABLE = 'application/json;as=Table;v=v1;g=meta.k8s.io';
 const PARTIAL = 'application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io';
-/** More than are read in one turn. */
+/** More objects than the server reads in one event-loop turn. */
 const OBJECTS = 4200;
 const VALUE_BYTES = 1000;
 const CHUNK_BYTES = 256 * 1024;
@@ -25,7 +28,7 @@ const configMap = (name: string, labels: Record<string, string> = {}): object =>
   data: { value: 'x' },
 });
 
-/** How often the loop was released, from now on. */
+/** Returns a function that counts how often the server has yielded the event loop from now on. */
 function countYields(f: ServerFixture): () => number {
   let yields = 0;
   const soon = f.clock.soon.bind(f.clock);
@@ -54,7 +57,7 @@ async function linesOf(f: ServerFixture, watches: FakeAnswer[], count: number): 
   return watches.map((watch) => watch.lines());
 }
 
-test('an event is encoded once for each form, however many watch', async (t) => {
+test('a watch event is encoded once per output format, however many clients watch', async (t) => {
   const frames = new FrameCache();
   const f = await serverFixture(() => ({ frames }));
   const forms = [
@@ -72,13 +75,14 @@ test('an event is encoded once for each form, however many watch', async (t) => 
   const watches = open();
   await f.ask({ method: 'POST', url: PATH, body: configMap('a', { on: 'true' }) });
   let lines = await linesOf(f, watches, 1);
-  // A selection shows the same bytes as none.
+  // A watch with a selector gets the same bytes as one without.
   t.is(frames.encodes, 3);
   t.is(new Set(lines.map(([line]) => line)).size, 3);
   const patch = { method: 'PATCH', url: `${PATH}/a`, headers: { 'content-type': 'application/merge-patch+json' } };
   await f.ask({ ...patch, body: { metadata: { labels: { on: 'false' } } } });
   lines = await linesOf(f, watches, 2);
-  // And one more: to those who select it the object is gone, as it was last.
+  // One extra encoding is needed: watchers whose selector no longer matches get a DELETED event with the object's
+  // previous state.
   t.is(frames.encodes, 7);
   const left = JSON.parse(lines[40]?.[1] ?? '') as { type: string; object: { metadata: Record<string, unknown> } };
   t.is(left.type, 'DELETED');
@@ -91,7 +95,7 @@ test('an event is encoded once for each form, however many watch', async (t) => 
   for (const watch of watches) watch.hangUp();
 });
 
-test('those who come to an event later are given the same bytes', async (t) => {
+test('a watch that reaches an event later reuses the cached encoding', async (t) => {
   const frames = new FrameCache();
   const f = await serverFixture(() => ({ frames }));
   const from = f.replica.store.revision;
@@ -110,7 +114,7 @@ for (const [what, query, accept, shown] of [
   ['metadata alone', '', `${PARTIAL.replace('Metadata', 'MetadataList')}`, OBJECTS],
   ['initial events of a watch', '?watch=true&timeoutSeconds=5', 'application/json', OBJECTS],
 ] as const) {
-  test(`a long read releases the loop again and again: ${what}`, async (t) => {
+  test(`a long list yields the event loop repeatedly: ${what}`, async (t) => {
     const f = await serverFixture();
     fill(f);
     const yields = countYields(f);
@@ -125,19 +129,19 @@ for (const [what, query, accept, shown] of [
   });
 }
 
-test('a list that is read in steps is of one revision, also when history does not last so long', async (t) => {
+test('a list that is read across several event-loop turns is from one revision, even if that revision is compacted meanwhile', async (t) => {
   const f = await serverFixture();
   fill(f);
   const before = f.replica.store.revision;
   const list = f.open({ url: PATH });
-  // It is read from the next turn on.
+  // The server starts reading the list in the next event-loop turn.
   await f.run(new Promise<void>((resolve) => f.clock.soon(resolve)));
   await f.ask({ method: 'POST', url: PATH, body: configMap('zz-later') });
   await f.run(list.done);
   const { items, metadata } = list.json as { items: object[]; metadata: { resourceVersion: string } };
   t.is(metadata.resourceVersion, String(before));
   t.is(items.length, OBJECTS);
-  // Compacted between two steps: everything in one go, at the newest revision.
+  // If the revision is compacted between two turns, the server reads everything at once at the newest revision.
   const soon = f.clock.soon.bind(f.clock);
   let turns = 0;
   f.clock.soon = (fire) => {
@@ -157,7 +161,7 @@ test('a list that is read in steps is of one revision, also when history does no
   t.is(again.items.length, OBJECTS);
 });
 
-test('of many watchers only so many are written to in one turn', async (t) => {
+test('an event is sent to a limited number of watchers per event-loop turn', async (t) => {
   const f = await serverFixture();
   const watches = Array.from({ length: 500 }, () =>
     f.open({ url: `${PATH}?watch=true&resourceVersion=${f.replica.store.revision}` }),
@@ -170,7 +174,7 @@ test('of many watchers only so many are written to in one turn', async (t) => {
   for (const watch of watches) watch.hangUp();
 });
 
-test('the OpenAPI v2 document is made of a few paths and types a turn, not of a whole group', async (t) => {
+test('the OpenAPI v2 document is built a few paths and types per event-loop turn, not a whole group at once', async (t) => {
   const f = await serverFixture();
   const { paths: groups } = (await f.ask({ url: '/openapi/v3' })).json as { paths: object };
   const yields = countYields(f);
@@ -178,14 +182,15 @@ test('the OpenAPI v2 document is made of a few paths and types a turn, not of a 
   const { paths, definitions } = swagger.json as { paths: object; definitions: object };
   const steps = Object.keys(paths).length + Object.keys(definitions).length;
   t.true(steps > 500, `${steps} paths and types`);
-  // One for each group's text, one for so many steps, one for each 64 KiB of the answer (and what is beyond it of a member).
+  // Expect one yield per group's text, one per batch of steps, and one per 64 KiB of the response (plus the overhang of
+  // a member).
   const groupCount = Object.keys(groups).length;
   const slices = Math.floor(swagger.text.length / (72 * 1024));
   const least = groupCount + Math.floor(steps / STEPS_A_TURN) + slices;
   t.true(yields() >= least, `${yields()} of ${least} turns`);
 });
 
-test('a large write is done in stages, a small one in one', async (t) => {
+test('a large write yields the event loop between its stages, and a small write does not', async (t) => {
   const f = await serverFixture();
   const yields = countYields(f);
   await f.ask({ method: 'POST', url: PATH, body: configMap('small') });
@@ -213,7 +218,7 @@ test("a flood of one user's requests starts over many turns, and another user's 
   t.true(flood.every(({ status }) => status === 200));
 });
 
-test('OpenAPI documents are made in slices, once for all who ask meanwhile', async (t) => {
+test('an OpenAPI v3 document is built in slices, and only once for concurrent requests', async (t) => {
   const f = await serverFixture();
   const yields = countYields(f);
   const first = f.open({ url: '/openapi/v3/api/v1' });

@@ -1,4 +1,4 @@
-/** custom.metrics.k8s.io and external.metrics.k8s.io as clients read them, from a small metrics history. */
+/** Tests of custom.metrics.k8s.io and external.metrics.k8s.io as clients read them, from a small metrics history. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, PODS } from '#src/api/resources.ts';
@@ -29,7 +29,7 @@ async function lab() {
   return { ...f, ask: (request: FakeRequest) => f.ask(request) };
 }
 
-test('values, and the documents of discovery', async (t) => {
+test('the custom and external metrics APIs serve values and discovery documents', async (t) => {
   const { ask } = await lab();
   const hits = await ask({ url: HITS });
   t.is(hits.status, 200);
@@ -51,7 +51,7 @@ test('values, and the documents of discovery', async (t) => {
   t.like(items.at(-1), { metadata: { name: 'external.metrics.k8s.io' } });
 });
 
-test('roles name the resources of these groups', async (t) => {
+test('RBAC authorizes the custom and external metrics APIs by resource and namespace', async (t) => {
   const { ask, admin, run } = await lab();
   const client = { commonName: 'eve', organizations: [] };
   const refused = await ask({ url: HITS, client });
@@ -80,7 +80,7 @@ test('roles name the resources of these groups', async (t) => {
   t.is((await ask({ url: HITS.replace('pods/*', 'services/web'), client })).status, 403);
 });
 
-test('an APIService takes its whole group over, and only that', async (t) => {
+test('an APIService for a metrics group takes over all versions of that group, and no other group', async (t) => {
   const { ask, admin, run } = await lab();
   const spec = {
     group: 'custom.metrics.k8s.io',
@@ -97,12 +97,12 @@ test('an APIService takes its whole group over, and only that', async (t) => {
   t.is((await ask({ url: QUEUE })).status, 200);
 });
 
-test('without telemetry the groups are not served', async (t) => {
+test('the custom and external metrics APIs are not served without telemetry', async (t) => {
   const f = await serverFixture();
   for (const url of [HITS, QUEUE, CUSTOM, `${EXTERNAL}/v1beta1`]) t.is((await f.ask({ url })).status, 404, url);
 });
 
-test('requests for the kinds that every cluster has look at no APIService', async (t) => {
+test('requests for built-in kinds do not look up computed groups or APIServices', async (t) => {
   let asked = 0;
   const groups = () => {
     asked += 1;

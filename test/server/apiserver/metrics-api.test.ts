@@ -1,4 +1,4 @@
-/** metrics.k8s.io/v1beta1 as `kubectl top` and others read it. */
+/** Tests of metrics.k8s.io/v1beta1 as `kubectl top` and other clients read it. */
 import test, { type ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { UsageReport } from '#src/api/usage.ts';
@@ -13,7 +13,10 @@ interface Item {
   containers?: object[];
 }
 
-/** Node a answers, b does not. Pods: two on a, of which one is not measured yet, one on b, one that waits. */
+/**
+ * Sets up a cluster in which node a responds and node b does not. Two Pods run on a, one of them not yet measured; one
+ * runs on b; one is pending.
+ */
 async function cluster(): Promise<ServerFixture & { asked: string[] }> {
   const asked: string[] = [];
   const uids = new Map<string, string>();
@@ -57,7 +60,7 @@ async function names(t: ExecutionContext, f: ServerFixture, path: string): Promi
   return (json as { items: Item[] }).items.map(({ metadata }) => metadata.name);
 }
 
-test('nodes: what was measured, in Kubernetes form; who does not answer is missing, not zero', async (t) => {
+test("NodeMetrics has Kubernetes' format, and omits an unresponsive node instead of reporting zero", async (t) => {
   const f = await cluster();
   const { json } = await f.ask({ url: `${GROUP}/nodes` });
   t.deepEqual(json, {
@@ -81,7 +84,7 @@ test('nodes: what was measured, in Kubernetes form; who does not answer is missi
   t.like(missing.json, { code: 404, message: 'nodemetrics.metrics.k8s.io "b" not found' });
 });
 
-test('pods: of running ones, by namespace, label and name; each node is asked once', async (t) => {
+test('PodMetrics lists running Pods by namespace, label and name, and queries each node once', async (t) => {
   const f = await cluster();
   const { json } = await f.ask({ url: `${GROUP}/namespaces/default/pods/web` });
   t.deepEqual((json as Item).containers, [
@@ -106,7 +109,7 @@ test('pods: of running ones, by namespace, label and name; each node is asked on
   });
 });
 
-test('metrics as a table have sums; they are never watched or written', async (t) => {
+test('the PodMetrics table sums the containers, and metrics cannot be watched or written', async (t) => {
   const f = await cluster();
   const { columnDefinitions, rows } = (await f.ask({ url: `${GROUP}/pods`, headers: TABLE })).json as {
     columnDefinitions: { name: string }[];

@@ -1,4 +1,7 @@
-/** What the credentials of one node open: each row is a request of n1, and a review must say the same as the authorizer did. */
+/**
+ * Tests of what one node's credentials allow. Each row is a request by n1, and an access review must agree with the
+ * authorizer.
+ */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -23,7 +26,10 @@ const pod = (spec: object, metadata: object = {}) =>
 const mirror = (spec: object, metadata: object = {}) =>
   pod(spec, { name: 'static', annotations: { 'kubernetes.io/config.mirror': 'x' }, ...metadata });
 
-/** n1 runs `web` of default, n2 that of kube-public. Each uses all that is called `used` there, and the volume named as its node. */
+/**
+ * Sets up the cluster: n1 runs the Pod `web` of default, and n2 that of kube-public. Each Pod references all objects
+ * named `used` in its namespace, and the volume named after its node.
+ */
 async function stage(): Promise<ServerFixture> {
   const f = await serverFixture(undefined, {
     podCidrOf: (_view, node) => (node === 'new' ? '10.64.3.0/24' : undefined),
@@ -79,7 +85,7 @@ async function stage(): Promise<ServerFixture> {
   return f;
 }
 
-/** Writes are dry runs, so all rows share one cluster. */
+/** The cluster that all rows share, which is safe because their writes are dry runs. */
 let shared: Promise<ServerFixture> | undefined;
 
 const READS: [url: string, isAllowed: boolean][] = [
@@ -95,7 +101,7 @@ const READS: [url: string, isAllowed: boolean][] = [
   [`${OWN}/persistentvolumeclaims/used`, true],
   [`${OTHER}/persistentvolumeclaims/used`, false],
   ['/api/v1/persistentvolumes/n1', true],
-  // A claim of its Pod names this volume, which is bound to another.
+  // A claim of n1's Pod names this volume, but the volume is bound to another claim.
   ['/api/v1/persistentvolumes/n2', false],
   ['/api/v1/namespaces/kube-system/secrets/stage-n1', true],
   ['/api/v1/namespaces/kube-system/secrets/stage-n2', false],
@@ -109,7 +115,7 @@ const READS: [url: string, isAllowed: boolean][] = [
 ];
 
 for (const [url, isAllowed] of READS)
-  test.serial(`a node ${isAllowed ? 'reads' : 'cannot read'} ${url}, and a review says so`, async (t) => {
+  test.serial(`a node ${isAllowed ? 'reads' : 'cannot read'} ${url}, and an access review agrees`, async (t) => {
     const f = await (shared ??= stage());
     t.is((await f.ask({ url, client: N1 })).status, isAllowed ? 200 : 403);
     const { verb, group, resource, subresource, namespace, name } = requestInfoOf(
@@ -221,7 +227,7 @@ for (const [what, request, body, refusal] of WRITES)
     }
   });
 
-test('a node loses a Secret with the last Pod that uses it', async (t) => {
+test('a node loses access to a Secret when the last Pod that uses it is deleted', async (t) => {
   const f = await stage();
   const read = async () => (await f.ask({ url: `${OWN}/secrets/used`, client: N1 })).status;
   t.is(await read(), 200);
@@ -229,7 +235,7 @@ test('a node loses a Secret with the last Pod that uses it', async (t) => {
   t.is(await read(), 403);
 });
 
-test('a status that a kubelet sends with stale labels is taken, and the labels stay', async (t) => {
+test('a Pod status update from a kubelet with stale labels is accepted without reverting the labels', async (t) => {
   const f = await stage();
   const {
     metadata: { resourceVersion: _any, ...metadata },
@@ -246,7 +252,7 @@ test('a status that a kubelet sends with stale labels is taken, and the labels s
   t.like(json, { metadata: { labels: { app: 'newer' } }, status: { phase: 'Running' } });
 });
 
-test('a server that has become an agent removes its role label', async (t) => {
+test('a node may remove its own control-plane label, as a server that has become an agent does', async (t) => {
   const f = await stage();
   const role = 'node-role.kubernetes.io/control-plane';
   await f.ask({ method: 'PATCH', url: NODE, headers: MERGE, body: labels(role) });

@@ -1,4 +1,7 @@
-/** Clients that prefer protobuf get it: one object, lists, refusals, watches; what has no such form stays JSON. */
+/**
+ * Tests that clients that prefer protobuf get it for objects, lists, errors and watches. Responses without a protobuf
+ * form stay JSON.
+ */
 import test from 'ava';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { ProtobufReader } from '#src/base/protobuf.ts';
@@ -6,12 +9,12 @@ import { serverFixture } from '#test/support/server-fixture.ts';
 
 const TYPE = 'application/vnd.kubernetes.protobuf';
 const MAPS = '/api/v1/namespaces/default/configmaps';
-/** As typed client-go asks. */
+/** The Accept header that typed client-go clients send. */
 const headers = { accept: `${TYPE},application/json` };
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data: { k: name } });
 
-test('an object, a list and a refusal say in protobuf what they say in JSON', async (t) => {
+test('an object, a list and an error have the same content in protobuf as in JSON', async (t) => {
   const f = await serverFixture();
   const made = await f.ask({ method: 'POST', url: MAPS, body: configMap('a'), headers });
   t.is(made.status, 201);
@@ -46,7 +49,7 @@ for (const [what, url, accept, type] of [
   ['only protobuf', MAPS, TYPE, TYPE],
   ['whatever there is', MAPS, '*/*', 'application/json'],
 ] as const) {
-  test(`the form of an answer: ${what}`, async (t) => {
+  test(`content negotiation picks the response type: ${what}`, async (t) => {
     const f = await serverFixture();
     const answer = await f.ask({ url, headers: { accept } });
     t.is(answer.status, 200);
@@ -54,7 +57,7 @@ for (const [what, url, accept, type] of [
   });
 }
 
-test('a watch in protobuf: frames with their length, events, bookmarks', async (t) => {
+test('a protobuf watch sends length-prefixed frames with events and bookmarks', async (t) => {
   const f = await serverFixture();
   await f.ask({ method: 'POST', url: MAPS, body: configMap('a') });
   const url = `${MAPS}?watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&timeoutSeconds=1`;

@@ -1,4 +1,7 @@
-/** Pages through the proxy of the API: their links, packed or not, and bodies that go on as they come. */
+/**
+ * Tests of web pages served through the API proxy: link rewriting with and without compression, and streamed request
+ * bodies.
+ */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { request as httpsRequest } from 'node:https';
@@ -27,7 +30,7 @@ for (const [link, want] of [
   ['mailto:a@example.com', 'mailto:a@example.com'],
   ['data:image/png;base64,AA==', 'data:image/png;base64,AA=='],
 ] as const) {
-  test(`the link ${link} is ${want}`, (t) => t.is(rewriteLink(link, ADDRESS), want));
+  test(`rewriteLink turns ${link} into ${want}`, (t) => t.is(rewriteLink(link, ADDRESS), want));
 }
 
 const PAGE = `<!DOCTYPE html><HTML manifest=/m><head><title><a href="/title"></title>
@@ -50,9 +53,10 @@ function through(page: Buffer, cuts: number[]): string {
   return Buffer.concat([...parts, links.end()]).toString();
 }
 
-test('of a page only attributes that hold links change', (t) => t.is(through(Buffer.from(PAGE), []), REWRITTEN));
+test('LinkRewriter changes only the HTML attributes that hold links', (t) =>
+  t.is(through(Buffer.from(PAGE), []), REWRITTEN));
 
-test('wherever a page is cut, the same comes out', (t) => {
+test('LinkRewriter gives the same output however the page is split into chunks', (t) => {
   const page = Buffer.from(PAGE);
   const cuts = fc.array(fc.nat(page.length), { maxLength: 40 });
   fc.assert(
@@ -62,7 +66,7 @@ test('wherever a page is cut, the same comes out', (t) => {
   t.pass();
 });
 
-test('what is no page comes out as it went in', (t) => {
+test('LinkRewriter passes bytes that are not HTML through unchanged', (t) => {
   const junk = fc
     .uint8Array({ maxLength: 300 })
     .map((bytes) => Buffer.from(bytes.map((byte) => (byte % 3 === 0 ? 0x3c : byte))));
@@ -86,7 +90,7 @@ async function web(
   return (server.address() as AddressInfo).port;
 }
 
-test('a page through the proxy leads back through it, packed or not', async (t) => {
+test('links in a proxied page are rewritten to go through the proxy, whether or not the page is compressed', async (t) => {
   const nodes = await twoNodes(t);
   const page = '<a href="/next">next</a>'.repeat(100);
   const packed: Record<string, Buffer> = {
@@ -118,10 +122,10 @@ test('a page through the proxy leads back through it, packed or not', async (t) 
   t.is((await get('asked', 'gzip, deflate, br, zstd')).body, 'gzip, deflate');
 });
 
-test('the body of a request goes through the proxy as it comes, however long it is', async (t) => {
+test('the API proxy streams a request body of any length', async (t) => {
   const nodes = await twoNodes(t);
   const MIB = 1024 * 1024;
-  // Other requests may have 3.
+  // Other API requests are limited to 3 MiB.
   const SENT_MIB = 8;
   const begun = Promise.withResolvers<void>();
   const port = await web(t, (request, response) => {
@@ -150,7 +154,7 @@ test('the body of a request goes through the proxy as it comes, however long it 
   t.is(await answer, `${SENT_MIB * MIB} chunked`);
 });
 
-test("a Pod neither gets nor sets the dashboard's cookies", async (t) => {
+test("a proxied Pod can neither read nor set the dashboard's cookies", async (t) => {
   const nodes = await twoNodes(t);
   const port = await web(t, (request, response) => {
     response.setHeader('Set-Cookie', ['own=2', 'kontiki-door-4000=planted', '__Host-kontiki-openid=planted']);

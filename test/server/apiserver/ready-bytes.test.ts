@@ -1,6 +1,6 @@
 /**
- * Answers made from ready bytes say what answers made by decoding, converting and encoding each object would say: of
- * every kind, as GET, LIST in pages, WATCH, Table and PartialObjectMetadata, and as answers to writes.
+ * Tests that responses built directly from stored bytes equal those built by decoding, converting and encoding each
+ * object. They cover every kind, for GET, paginated LIST, WATCH, Table, PartialObjectMetadata and responses to writes.
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
@@ -40,7 +40,7 @@ function collectionOf(kind: Kind): string {
 
 const namespaceOf = (kind: Kind): string | undefined => (kind.namespaced ? 'default' : undefined);
 
-/** The slow way. */
+/** Computes the expected object the slow way, by decoding and converting it. */
 function shown(kind: Kind, value: Value): KubeObject {
   return plain(convertTo(kind, JSON.parse(decoder.decode(value.bytes)) as KubeObject)) as KubeObject;
 }
@@ -50,7 +50,7 @@ function allShown(f: ServerFixture, kind: Kind): KubeObject[] {
   return items.map(({ value }) => shown(kind, value));
 }
 
-/** Whatever its fields are: nothing is asked but that it is stored. */
+/** Writes an object directly to the store, without validating its fields. */
 function put(f: ServerFixture, kind: Kind, name: string, random: Json): void {
   const meta = random['metadata'] as Json | undefined;
   const given = { ...random, apiVersion: kind.apiVersion, kind: kind.kind };
@@ -95,12 +95,12 @@ async function events(f: ServerFixture, kind: Kind, revision: number, accept: st
   return answer.lines().map((line) => JSON.parse(line) as Json);
 }
 
-// ComponentStatus and metrics are made when they are asked for, and never stored.
+// The stored kinds. ComponentStatus and metrics are computed on request and never stored.
 const stored = KINDS.filter(
   (kind) => kind.verbs.includes('list') && kind.verbs.includes('get') && !isComponentStatus(kind) && !isMetrics(kind),
 );
 for (const kind of stored) {
-  test(`${kind.apiVersion} ${kind.kind}: GET, LIST, WATCH, Table and metadata of stored bytes are as decoding would have them`, async (t) => {
+  test(`${kind.apiVersion} ${kind.kind}: GET, LIST, WATCH, Table and metadata responses from stored bytes equal the decoded object`, async (t) => {
     const f = await serverFixture();
     const samples = fc.sample(arbitraryObject(kind.typeName), { numRuns: OBJECTS, seed: 4 });
     const revision = f.replica.store.revision;
@@ -115,7 +115,7 @@ for (const kind of stored) {
       equal(t, (await f.ask({ url, headers: { accept: PARTIAL } })).json, partial(object));
       const table = (await f.ask({ url, headers: { accept: TABLE } })).json as Json;
       equal(t, table['rows'], tableRows(f, kind, [object]));
-      // What is found in the bytes without decoding them.
+      // Also check the values that are skimmed from the bytes without decoding them.
       const stored = JSON.parse(decoder.decode(value.bytes)) as KubeObject;
       equal(t, skimLabels(value), { known: true, labels: stored.metadata?.labels });
       equal(t, JSON.parse(decoder.decode(skimMetadata(value))), stored.metadata);
@@ -153,7 +153,7 @@ for (const [name, example] of Object.entries(KIND_EXAMPLES)) {
   const kind = KINDS.find((known) => known.apiVersion === apiVersion && known.kind === kindName);
   if (kind === undefined || !['create', 'get', 'patch'].every((verb) => kind.verbs.includes(verb as 'get'))) continue;
 
-  test(`${name}: writes answer with what is read afterwards`, async (t) => {
+  test(`${name}: the response to a create or patch equals a later GET`, async (t) => {
     const f = await serverFixture();
     const own = (example['metadata'] as Json | undefined) ?? {};
     const named = { name: 'example', ...own } as { name: string };
@@ -173,7 +173,7 @@ for (const [name, example] of Object.entries(KIND_EXAMPLES)) {
   });
 }
 
-test('labels are found among whatever else stands in metadata', (t) => {
+test('skimLabels finds the labels whatever other fields the metadata has', (t) => {
   fc.assert(
     fc.property(
       fc.dictionary(fc.string(), fc.jsonValue(), { maxKeys: 4 }),
@@ -196,7 +196,7 @@ test('labels are found among whatever else stands in metadata', (t) => {
   );
 });
 
-test('bytes that are not as we write them are decoded instead', (t) => {
+test('skimLabels and skimMetadata give up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"metadata": {"labels": {"a": "b"}, "resourceVersion": "7"}}');
   const at = { bytes, revisionAt: 57, revisionLength: 1, modRevision: 7, createRevision: 7 };
   t.deepEqual(skimLabels({ ...at, revisionAt: 20 }), { known: false });

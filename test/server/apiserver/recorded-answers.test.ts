@@ -1,6 +1,7 @@
 /**
- * Requests on which Kontiki once differed, with the answers that kube-apiserver 1.34.3 gave to them. The fixture is a part of what
- * `test/kubernetes/requests/compare.ts --record` writes: a list of cases, as gzipped JSON. A second one has each different refusal.
+ * Regression requests, with the responses that kube-apiserver 1.34.3 gave to them. The fixture is a subset of what
+ * `test/kubernetes/requests/compare.ts --record` writes: a list of cases, as gzipped JSON. A second fixture has each
+ * distinct rejection.
  */
 import { readFileSync } from 'node:fs';
 import { brotliDecompressSync, gunzipSync } from 'node:zlib';
@@ -18,10 +19,11 @@ async function differencesOf(example: Recorded): Promise<string[]> {
 }
 
 for (const example of JSON.parse(gunzipSync(readFileSync(FIXTURE)).toString()) as Recorded[])
-  test(`as recorded: ${example.name}`, async (t) => t.deepEqual(await differencesOf(example), []));
+  test(`the responses match those recorded from kube-apiserver: ${example.name}`, async (t) =>
+    t.deepEqual(await differencesOf(example), []));
 
 const refusals = JSON.parse(brotliDecompressSync(readFileSync(REFUSALS)).toString()) as Recorded[];
 for (const [name, examples] of Map.groupBy(refusals, (example) => example.name))
-  test(`the same status, fields and reasons: ${name}`, async (t) => {
+  test(`rejections have the same status, fields and reasons as recorded from kube-apiserver: ${name}`, async (t) => {
     for (const example of examples) t.deepEqual(await differencesOf(example), []);
   });

@@ -1,4 +1,7 @@
-/** Kubernetes' rules of reading and answering, as clients meet them: a row each, in its words. */
+/**
+ * Tests of Kubernetes' API semantics for reads and responses as clients see them, one rule per row, with Kubernetes'
+ * messages.
+ */
 import { READING_PER_USER_MAX } from '#src/server/apiserver/intake.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import type { HttpClientIdentity } from '#src/base/ports/http.ts';
@@ -106,7 +109,7 @@ const listRules: [query: string, code: number, reason: string, message: string |
 ];
 
 for (const [query, code, reason, message] of listRules) {
-  test(`list ?${query} is ${code} ${reason}`, async (t) => {
+  test(`a list with ?${query} gets status ${code} ${reason}`, async (t) => {
     const f = await withMaps(2);
     if (code === 410) f.replica.compact(f.replica.store.revision);
     const answer = await f.ask({ url: `${MAPS}?${query.replace('NOW', String(f.replica.store.revision))}` });
@@ -121,7 +124,7 @@ for (const [query, code, reason, message] of listRules) {
   });
 }
 
-test('pages: the count of what is left, but not under a selector; an old token leads on inconsistently', async (t) => {
+test('a paginated list has remainingItemCount only without a selector, and an expired token can continue inconsistently', async (t) => {
   const f = await withMaps(5);
   const first = (await f.ask({ url: `${MAPS}?limit=2` })).json as Answered;
   t.like(first.metadata, { remainingItemCount: 3 });
@@ -143,7 +146,7 @@ test('pages: the count of what is left, but not under a selector; an old token l
   );
 });
 
-test('every verb answers in the form that was asked for', async (t) => {
+test('every verb responds in the format that the Accept header asks for', async (t) => {
   const f = await withMaps(3);
   const ask = async (accept: string, request: FakeRequest): Promise<Answered> => {
     const answer = await f.ask({ ...request, headers: { accept, ...request.headers } });
@@ -177,7 +180,7 @@ test('every verb answers in the form that was asked for', async (t) => {
   t.is((await f.ask({ url: `${MAPS}/x` })).status, 404, 'what cannot be answered is not written');
 });
 
-test('a WatchList as Table marks its end in a row, and selectors turn changes into ADDED and DELETED', async (t) => {
+test('a WatchList as Table marks the end of its initial events with one bookmark row', async (t) => {
   const f = await withMaps(1);
   const query =
     'watch=1&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&timeoutSeconds=1';
@@ -188,7 +191,7 @@ test('a WatchList as Table marks its end in a row, and selectors turn changes in
   t.like(JSON.parse(marked[0] ?? ''), { type: 'BOOKMARK', object: { kind: 'Table', rows: { length: 1 } } });
 });
 
-test('long numbers, in a string or not, come back exactly and in the form that was asked for', async (t) => {
+test('large numbers, inside strings or not, are returned exactly and in the requested format', async (t) => {
   const f = await withMaps(0);
   const body = { metadata: { name: 'ids' }, data: { config: '{"id":1234567890123456}' } };
   await f.ask({ method: 'POST', url: MAPS, body });
@@ -202,7 +205,7 @@ test('long numbers, in a string or not, come back exactly and in the form that w
   t.regex(yaml.text, /terminationGracePeriodSeconds: 9007199254740993\n/);
 });
 
-test('answers for people: YAML, indented JSON, HEAD; 405 for what is no verb', async (t) => {
+test('the API serves YAML, pretty-printed JSON and HEAD, and responds with 405 to other methods', async (t) => {
   const f = await withMaps(1);
   const yaml = await f.ask({ url: `${MAPS}/m0`, headers: { accept: 'application/yaml' } });
   t.is(yaml.headers['content-type'], 'application/yaml');
@@ -218,7 +221,7 @@ test('answers for people: YAML, indented JSON, HEAD; 405 for what is no verb', a
   }
 });
 
-test('watching one object by ?watch on its own path is a plain read; the old watch/ paths watch', async (t) => {
+test("?watch on a single object's path is a plain GET, and the legacy watch/ paths start a watch", async (t) => {
   const f = await withMaps(1);
   t.is(((await f.ask({ url: `${MAPS}/m0?watch=true` })).json as Answered).kind, 'ConfigMap');
   const old = f.open({ url: `/api/v1/watch/namespaces/default/configmaps/m0?timeoutSeconds=1` });
@@ -226,7 +229,7 @@ test('watching one object by ?watch on its own path is a plain read; the old wat
   t.regex(old.lines()[0] ?? '', /^\{"type":"ADDED","object":\{.*"name":"m0"/);
 });
 
-test('health in Kubernetes’ format: verbose, exclude, single checks; reasons are for administrators', async (t) => {
+test("health endpoints support Kubernetes' verbose, exclude and single checks, and show reasons only to administrators", async (t) => {
   let wrong: string | undefined = 'no leader';
   const f = await serverFixture(() => ({ readinessChecks: [{ name: 'raft', check: () => wrong }] }));
   await f.run(applyFirstObjects(f.admin, manifests()));
@@ -251,7 +254,7 @@ test('health in Kubernetes’ format: verbose, exclude, single checks; reasons a
     t.true(paths.includes(path), path);
 });
 
-test('metrics: Kubernetes’ names, bounded labels, for those who may', async (t) => {
+test("/metrics uses Kubernetes' metric names with bounded labels, and requires authorization", async (t) => {
   const f = await withMaps(2);
   await f.ask({ url: `${MAPS}/nope` });
   await f.ask({ method: 'INVENTED', url: '/api/v1/invented/thing' });
@@ -274,7 +277,7 @@ test('metrics: Kubernetes’ names, bounded labels, for those who may', async (t
   watch.hangUp();
 });
 
-test('a selector may name thousands of values', async (t) => {
+test('a label selector may list thousands of values', async (t) => {
   const f = await withMaps(1);
   await post(f, 'labelled', { metadata: { name: 'labelled', labels: { a: 'value-3999' } } });
   const values = Array.from({ length: 4000 }, (_, i) => `value-${i}`);
@@ -286,7 +289,7 @@ test('a selector may name thousands of values', async (t) => {
   );
 });
 
-test('metrics: what alerts for the API server compute with', async (t) => {
+test('/metrics has the series that the standard API server alerts use', async (t) => {
   const f = await withMaps(1);
   const services = '/apis/apiregistration.k8s.io/v1/apiservices';
   const spec = {
@@ -330,11 +333,11 @@ test('metrics: what alerts for the API server compute with', async (t) => {
   t.false(String(await metrics()).includes('name="v1.example.com"'), 'the series go with the APIService');
 });
 
-test('a generated name that is taken each time is AlreadyExists with Retry-After', async (t) => {
+test('when every generated name is taken, a create fails with AlreadyExists and Retry-After', async (t) => {
   const f = await serverFixture(({ clock, log, replica: { proposer, reader } }) => {
     let count = 0;
     const random = {
-      // Dice that always fall alike.
+      // A random source that always returns the same values.
       bytes: (length: number) => new Uint8Array(length),
       below: () => 0,
       uuid: () => `00000000-0000-4000-8000-${String((count += 1)).padStart(12, '0')}`,
@@ -421,18 +424,18 @@ for (const [what, request, code, reason, message] of refusals) {
   });
 }
 
-test('a watch that is to last 0 seconds lasts as long as one that says nothing', async (t) => {
+test('a watch with timeoutSeconds=0 uses the default timeout', async (t) => {
   const f = await withMaps(1);
   const { metadata } = (await f.ask({ url: `${MAPS}/m0` })).json as Answered;
   const watch = f.open({ url: `${MAPS}?watch=1&resourceVersion=${metadata.resourceVersion}&timeoutSeconds=0` });
-  // Longer than it takes to end one.
+  // Wait longer than it would take to close the watch.
   await f.run(f.open({ url: `${MAPS}?watch=1&timeoutSeconds=1` }).done);
   await f.ask({ method: 'DELETE', url: `${MAPS}/m0` });
   await f.run(watch.done);
   t.regex(watch.lines()[0] ?? '', /^\{"type":"DELETED"/);
 });
 
-test('a write that changes nothing has no event and keeps its revision; a dry run leaves nothing', async (t) => {
+test('a no-op write keeps the resourceVersion and emits no watch event, and a dry run changes nothing', async (t) => {
   const f = await withMaps(1);
   const before = (await f.ask({ url: `${MAPS}/m0` })).json as Answered;
   const since = before.metadata.resourceVersion;
@@ -456,7 +459,7 @@ test('a write that changes nothing has no event and keeps its revision; a dry ru
   t.deepEqual(watch.lines(), []);
 });
 
-test('bodies that do not come: their sender gets 429 with Retry-After, everybody else is served', async (t) => {
+test('a user whose request bodies never arrive gets 429 with Retry-After, while other users are served', async (t) => {
   const f = await serverFixture();
   const eve = { commonName: 'eve', organizations: ['people'] };
   const alice = { commonName: 'alice', organizations: [] };
@@ -484,7 +487,7 @@ test('bodies that do not come: their sender gets 429 with Retry-After, everybody
   t.is(f.clock.monotonicMs(), before, 'and nobody waited');
 });
 
-test('a collection that is deleted is answered with what it held, in the form that was asked for', async (t) => {
+test('deleting a collection responds with the deleted objects, in the requested format', async (t) => {
   const f = await withMaps(300);
   const answer = await f.ask({ method: 'DELETE', url: `${MAPS}?fieldSelector=metadata.name=m7` });
   t.like(answer.json, { kind: 'ConfigMapList', apiVersion: 'v1', items: [{ metadata: { name: 'm7' } }] });
@@ -508,7 +511,7 @@ for (const url of [
   '/api/v1/watch/namespaces/default/configmaps',
   '/api/v1/watch/namespaces/default/configmaps/m0',
 ])
-  test(`${url} only reads`, async (t) => {
+  test(`the path ${url} rejects DELETE, POST and PUT with 405`, async (t) => {
     const f = await withMaps(1);
     status(t, await f.ask({ method: 'DELETE', url }), 405, 'MethodNotAllowed');
     for (const method of ['POST', 'PUT'])

@@ -1,4 +1,6 @@
-/** exec, attach, port-forward and proxy through two nodes: SPDY/3.1 and WebSocket as their clients speak them. */
+/**
+ * Tests of exec, attach, port-forward and proxy across two nodes, over SPDY/3.1 and WebSocket as real clients use them.
+ */
 import { createServer as createHttpServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -41,7 +43,7 @@ for (const [offered, chosen, failure] of [
   ['v4.channel.k8s.io, v3.channel.k8s.io', 'v4.channel.k8s.io', /"reason":"NonZeroExitCode"/],
   ['v2.channel.k8s.io, channel.k8s.io', 'v2.channel.k8s.io', /^command terminated with non-zero exit code/],
 ] as const) {
-  test(`exec over SPDY: ${chosen}: streams, the end of the input, the exit code`, async (t) => {
+  test(`exec over SPDY with ${chosen} carries stdin, stdout, stderr, the end of input and the exit code`, async (t) => {
     const nodes = await twoNodes(t);
     const query = `${command('sh', '-c', 'cat; echo bad >&2; exit 3')}&stdin=1&stdout=1&stderr=1`;
     const client = await opened(nodes, `${POD}/exec?${query}`, offered);
@@ -57,7 +59,7 @@ for (const [offered, chosen, failure] of [
   });
 }
 
-test('attach over SPDY, with a stream that nobody asked for refused', async (t) => {
+test('attach works over SPDY, and an unexpected extra stream is refused', async (t) => {
   const nodes = await twoNodes(t);
   const client = await opened(nodes, `${POD}/attach?stdin=1&stdout=1`, 'v4.channel.k8s.io');
   const { extra, stdin, stdout } = streamsOf(client, ['error', 'extra', 'stdin', 'stdout']);
@@ -67,7 +69,7 @@ test('attach over SPDY, with a stream that nobody asked for refused', async (t) 
   client.socket.destroy();
 });
 
-test('what a mutating webhook makes of the options is what is run, and the record has the connection', async (t) => {
+test('exec runs the command as changed by a mutating webhook, and the connection is audited', async (t) => {
   const hook = await webhookServer(t, () => patchOf({ op: 'replace', path: '/command', value: ['echo', 'other'] }));
   const lines: Record<string, unknown>[] = [];
   const sink = {
@@ -118,7 +120,7 @@ test('what a mutating webhook makes of the options is what is run, and the recor
   t.deepEqual(told('portforward').at(-1), ['ResponseComplete', 'create', 'admin', 403]);
 });
 
-test('what cannot be spoken is refused before the handshake, with a Status', async (t) => {
+test('an exec or port-forward with an unsupported protocol or a missing Pod gets a Status before the handshake', async (t) => {
   const nodes = await twoNodes(t);
   const exec = `${POD}/exec?command=ls&stdout=1`;
   const cases: [string, string, number, RegExp][] = [
@@ -148,9 +150,9 @@ function pairOf(client: SpdyClient, port: number | string, requestId: string): {
   return { error, data: client.connection.open(headers('data')) };
 }
 
-test('port-forward: connections side by side, each end in its own time, failures on the error stream', async (t) => {
+test('port-forward carries concurrent connections with half-close, and reports failures on the error stream', async (t) => {
   const nodes = await twoNodes(t);
-  // Answers only after the other side's end, then with what it heard, backwards.
+  // A server that waits for the client's end of input, then responds with that input reversed.
   const late = await listen(t, (server) =>
     server.on('connection', (socket) => {
       const heard: Buffer[] = [];
@@ -158,7 +160,7 @@ test('port-forward: connections side by side, each end in its own time, failures
       socket.on('end', () => socket.end(Buffer.concat(heard).reverse()));
     }),
   );
-  // Says all it has at once, and listens on.
+  // A server that sends its whole response at once and keeps reading.
   let heardLater = '';
   const early = await listen(t, (server) =>
     server.on('connection', (socket) => {
@@ -189,9 +191,9 @@ test('port-forward: connections side by side, each end in its own time, failures
   client.socket.destroy();
 });
 
-test('port-forward: a connection that breaks, from either side, ends no other and is no failure of the port', async (t) => {
+test('a port-forward connection that either side resets affects no other connection and reports no error', async (t) => {
   const nodes = await twoNodes(t);
-  // Says something and resets the connection, as a server does that has not read its whole request.
+  // A server that responds and then resets the connection, as one does that has not read its whole request.
   const rude = await listen(t, (server) =>
     server.on('connection', (socket) => {
       socket.on('error', () => undefined);
@@ -215,7 +217,7 @@ test('port-forward: a connection that breaks, from either side, ends no other an
   await reset.data.write(bytes('request'));
   t.is(await all(reset.data), 'answer', 'what it said before is there');
   t.is(await all(reset.error), '', 'kubectl port-forward ends with the first word here');
-  // More than the connection keeps unread: it would stop the others.
+  // Write more than the connection buffers. If it were kept unread, it would block the other connections.
   await reset.data.write(Buffer.alloc(3_000_000));
   reset.data.end();
   const download = pairOf(client, endless, '1');
@@ -231,7 +233,7 @@ test('port-forward: a connection that breaks, from either side, ends no other an
   client.socket.destroy();
 });
 
-test('junk on one connection ends it and harms no other', async (t) => {
+test('garbage on one SPDY connection closes it and does not affect other connections', async (t) => {
   const nodes = await twoNodes(t);
   const echo = await listen(t, (server) => server.on('connection', (socket) => socket.pipe(socket)));
   const good = await opened(nodes, `${POD}/portforward`, 'portforward.k8s.io');
@@ -242,7 +244,7 @@ test('junk on one connection ends it and harms no other', async (t) => {
   for (const chunk of junk) {
     const bad = await opened(nodes, `${POD}/portforward`, 'portforward.k8s.io');
     const gone = new Promise<void>((resolve) => bad.socket.once('close', () => resolve()));
-    // The first bit makes it a control frame, of a version that nobody speaks.
+    // The first bit marks a control frame, with an unsupported version.
     bad.socket.write(new Uint8Array([0xff, ...chunk]));
     bad.socket.end();
     await gone;
@@ -252,7 +254,7 @@ test('junk on one connection ends it and harms no other', async (t) => {
   good.socket.destroy();
 });
 
-/** Messages of a WebSocket by channel. */
+/** Opens a WebSocket and collects its messages by channel. */
 async function channels(
   nodes: TwoNodes,
   path: string,
@@ -276,7 +278,7 @@ async function until(holds: () => boolean): Promise<void> {
   if (!holds()) throw new Error(`not true after 60 s: ${holds.toString()}`);
 }
 
-test('port-forward in channels: two a port, each beginning with its port', async (t) => {
+test('port-forward over WebSocket uses two channels per port, each starting with the port number', async (t) => {
   const nodes = await twoNodes(t);
   const echo = await listen(t, (server) => server.on('connection', (socket) => socket.pipe(socket)));
   const { socket, heard } = await channels(nodes, `${POD}/portforward?ports=${echo}&ports=9`);
@@ -296,7 +298,7 @@ test('port-forward in channels: two a port, each beginning with its port', async
   t.regex(refused.body, /unable to parse \\"x\\" as a port/);
 });
 
-test('a WebSocket of many megabytes into a slow program is slowed down, not cut', async (t) => {
+test('many megabytes sent over an exec WebSocket to a slow program get backpressure instead of a disconnect', async (t) => {
   const nodes = await twoNodes(t);
   const query = `${command('sh', '-c', 'sleep 1; wc -c')}&stdin=1&stdout=1`;
   const socket = new WebSocket(`wss://127.0.0.1:${nodes.port}${POD}/exec?${query}`, ['v5.channel.k8s.io'], nodes.tls);
@@ -337,7 +339,7 @@ async function web(
 const get = (path: string, more = ''): string =>
   `GET ${path} HTTP/1.1\r\nHost: api\r\nConnection: close\r\n${more}\r\n`;
 
-test('proxy: path, query, body and headers go on, credentials and hop-by-hop headers do not', async (t) => {
+test('the Pod proxy forwards path, query, body and headers, but not credentials or hop-by-hop headers', async (t) => {
   const nodes = await twoNodes(t);
   const port = await web(t, (request, response) => {
     let body = '';
@@ -381,7 +383,7 @@ test('proxy: path, query, body and headers go on, credentials and hop-by-hop hea
   t.deepEqual([head.status, head.body], [201, '']);
 });
 
-test('proxy: what cannot be reached or asked is told as Kubernetes tells it', async (t) => {
+test("the proxy subresource reports unreachable, missing and forbidden targets with Kubernetes' errors", async (t) => {
   const nodes = await twoNodes(t);
   const cases: [string, number, RegExp][] = [
     [`${POD}:9/proxy/`, 503, /error trying to reach service: .*connection refused/],
@@ -414,7 +416,7 @@ test('proxy: what cannot be reached or asked is told as Kubernetes tells it', as
   }
 });
 
-test('proxy: https: to a server in the Pod, whoever signed its certificate', async (t) => {
+test('the Pod proxy with the https: scheme connects to a TLS server without verifying its certificate', async (t) => {
   const nodes = await twoNodes(t);
   const server = createHttpsServer({ cert: nodes.tls.cert, key: nodes.tls.key }, (request, response) => {
     let bytes = 0;
@@ -437,7 +439,7 @@ test('proxy: https: to a server in the Pod, whoever signed its certificate', asy
   t.regex(refused.body, /error trying to reach service: tls: /);
 });
 
-test('proxy: answers that are no HTTP, or break off, become 503 or a cut', async (t) => {
+test('the Pod proxy turns an invalid HTTP response into 503, and passes on a truncated body as truncated', async (t) => {
   const nodes = await twoNodes(t);
   const answering = async (text: string): Promise<number> =>
     await listen(t, (server) => server.on('connection', (socket) => socket.once('data', () => socket.end(text))));
@@ -462,7 +464,7 @@ test('proxy: answers that are no HTTP, or break off, become 503 or a cut', async
   t.like(cut, { status: 200, isComplete: false }, 'the client can see that the body was cut');
 });
 
-test('proxy: an upgrade is handed on, bytes both ways; a refused one with its answer', async (t) => {
+test('the Pod proxy tunnels an accepted upgrade in both directions, and returns the response to a refused one', async (t) => {
   const nodes = await twoNodes(t);
   const port = await web(t, (_request, response) => void response.end());
   const upgrade = (to: string): string =>
@@ -492,7 +494,7 @@ for (const [location, want] of [
   ['https://elsewhere/x', 'https://elsewhere/x'],
   ['http://[broken', 'http://[broken'],
 ] as const) {
-  test(`proxy: Location ${location} is ${want}`, (t) => {
+  test(`the Pod proxy rewrites the Location header ${location} to ${want}`, (t) => {
     t.is(rewriteLocation(location, { hosts: ['pod'], prefix: '/prefix', base: '/a/b' }), want);
   });
 }

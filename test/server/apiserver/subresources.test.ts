@@ -1,4 +1,7 @@
-/** A write of `/status` or `/scale` changes what is its own, whatever else is sent: a row for each kind that has them. */
+/**
+ * Tests that a write to `/status` or `/scale` changes only that subresource's fields, whatever else it sends, for each
+ * kind that has them.
+ */
 import test from 'ava';
 import { KINDS, type Kind } from '#src/api/kinds.ts';
 import { fieldsOf, findType } from '#src/api/facts/facts.ts';
@@ -34,7 +37,7 @@ async function made(kind: Kind): Promise<{ url: string; object: Shown }> {
   return { url: `${url}/${object.metadata.name}`, object };
 }
 
-/** Some field of the status that any client may write. */
+/** Returns a status with one field that any client may write. */
 function someStatus(kind: Kind): Json {
   const type = findType(kind.typeName)?.byName.get('status')?.type ?? '';
   const conditions = fieldsOf(type).find(({ name }) => name === 'conditions');
@@ -50,12 +53,12 @@ function someStatus(kind: Kind): Json {
   return { conditions: [Object.fromEntries(Object.entries(item).filter(([name]) => known.has(name)))] };
 }
 
-/** Kinds whose status may come with labels, as in Kubernetes 1.36. */
+/** Matches the kinds whose status writes may also change labels, as in Kubernetes 1.36. */
 const LABELS_TOO =
   /^(?:v1|batch\/v1|autoscaling\/v\d|networking\.k8s\.io\/v1|policy\/v1|certificates\.k8s\.io\/v1|apps\/v1 (?!Deployment)\w+)/;
 
 for (const kind of served.filter((one) => has(one, 'status'))) {
-  test.serial(`${keyOf(kind)}: a status write leaves the rest alone`, async (t) => {
+  test.serial(`${keyOf(kind)}: a write to /status changes only the status`, async (t) => {
     const { url, object } = await made(kind);
     const status = someStatus(kind);
     const body = { metadata: { labels: { theirs: 'too' } }, spec: { bogus: 1, paused: true, replicas: 7 }, status };
@@ -67,7 +70,7 @@ for (const kind of served.filter((one) => has(one, 'status'))) {
     const labels = LABELS_TOO.test(keyOf(kind)) ? { ...object.metadata.labels, theirs: 'too' } : object.metadata.labels;
     t.deepEqual(after.metadata.labels, labels);
     if (Object.keys(status).length > 0) t.like(after.status, status as object);
-    // And the other way round.
+    // Conversely, a write to the main resource must not change the status.
     const whole = { ...after, status: {} };
     const put = await f.ask({ method: 'PUT', url, body: whole });
     t.is(put.status, 200, put.text);
@@ -76,7 +79,7 @@ for (const kind of served.filter((one) => has(one, 'status'))) {
 }
 
 for (const kind of served.filter((one) => has(one, 'scale'))) {
-  test.serial(`${keyOf(kind)}: a scale write changes the replicas`, async (t) => {
+  test.serial(`${keyOf(kind)}: a write to /scale changes only spec.replicas`, async (t) => {
     const { url, object } = await made(kind);
     const body = { metadata: { labels: { theirs: 'too' } }, spec: { replicas: 5 }, status: { replicas: 9 } };
     const headers = { 'content-type': 'application/merge-patch+json' };
@@ -88,7 +91,7 @@ for (const kind of served.filter((one) => has(one, 'scale'))) {
     t.deepEqual(after.metadata.labels, object.metadata.labels);
   });
 
-  test.serial(`${keyOf(kind)}: who applies a scale manages the replicas`, async (t) => {
+  test.serial(`${keyOf(kind)}: an apply to /scale makes its field manager the owner of spec.replicas`, async (t) => {
     const { url } = await made(kind);
     const apply = async (replicas: number, query: string): ReturnType<typeof f.ask> => {
       const body = { apiVersion: 'autoscaling/v1', kind: 'Scale', spec: { replicas } };

@@ -1,4 +1,7 @@
-/** Bearers of tokens at the HTTP edge: requests, reviews, the issuer's documents, and standing in for others. */
+/**
+ * Tests of bearer tokens at the HTTP edge: token requests, reviews, the issuer's discovery documents, and
+ * impersonation.
+ */
 import test from 'ava';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
@@ -29,7 +32,7 @@ async function tokenOf(f: ServerFixture): Promise<string> {
   return (answer.json as { status: { token: string } }).status.token;
 }
 
-test('a token is asked for in JSON and in protobuf', async (t) => {
+test('a TokenRequest returns a token, as JSON and as protobuf', async (t) => {
   const f = await bench();
   const body = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', spec: { expirationSeconds: 1200 } };
   const plain = await f.ask({ method: 'POST', url: TOKEN, body });
@@ -48,7 +51,7 @@ test('a token is asked for in JSON and in protobuf', async (t) => {
   t.regex((answer as { status: { token: string } }).status.token, /^[\w-]+\.[\w-]+\.[\w-]+$/);
 });
 
-test('a bearer is judged by RBAC, and called by his name', async (t) => {
+test("a ServiceAccount token is authorized by RBAC under the account's user name", async (t) => {
   const f = await bench();
   const token = await tokenOf(f);
   const refused = await f.ask({ url: MAPS, ...bearer(token) });
@@ -62,7 +65,7 @@ test('a bearer is judged by RBAC, and called by his name', async (t) => {
   t.is((await f.ask({ url: MAPS, ...bearer(token) })).status, 200);
 });
 
-test('who shows what is no token, or one that ended, is nobody', async (t) => {
+test('an invalid token, or the token of a deleted ServiceAccount, gets status 401', async (t) => {
   const f = await bench();
   const token = await tokenOf(f);
   for (const wrong of [`${token}x`, 'nonsense', ''])
@@ -74,13 +77,13 @@ test('who shows what is no token, or one that ended, is nobody', async (t) => {
   t.like(gone.json, { kind: 'Status', reason: 'Unauthorized', message: 'Unauthorized' });
 });
 
-test('a certificate comes before a token', async (t) => {
+test('a client certificate takes precedence over a bearer token', async (t) => {
   const f = await bench();
   const answer = await f.ask({ url: MAPS, headers: { authorization: 'Bearer nonsense' } });
   t.is(answer.status, 200);
 });
 
-test('a bearer learns who he is, and a review tells others', async (t) => {
+test('SelfSubjectReview and TokenReview report the same identity for a token', async (t) => {
   const f = await bench();
   const token = await tokenOf(f);
   const url = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
@@ -104,7 +107,7 @@ test('a bearer learns who he is, and a review tells others', async (t) => {
   t.like(await review({ token, audiences: ['vault'] }), { status: { authenticated: false } });
 });
 
-test('the issuer shows its configuration and keys to ServiceAccounts, not to strangers', async (t) => {
+test("the OIDC issuer's configuration and keys are served to ServiceAccounts, but not to other users", async (t) => {
   const f = await bench();
   const token = await tokenOf(f);
   const found = await f.ask({ url: '/.well-known/openid-configuration', ...bearer(token) });
@@ -192,7 +195,7 @@ const AS: [string, object[], Record<string, string>, number, RegExp][] = [
   ],
 ];
 for (const [title, rules, headers, code, told] of AS) {
-  test(`who may impersonate ${title}: ${code}`, async (t) => {
+  test(`a request by a user who may impersonate ${title} gets status ${code}`, async (t) => {
     const f = await bench();
     const role = {
       apiVersion: API,

@@ -1,4 +1,6 @@
-/** What browsers and fabric8 (Java) open as a WebSocket: watches, logs, and channels in every form of the protocol. */
+/**
+ * Tests of what browsers and fabric8 (Java) open as a WebSocket: watches, logs, and exec channels in every subprotocol.
+ */
 import test from 'ava';
 import { WebSocket } from 'ws';
 import { tokenKeys } from '#test/support/token-keys.ts';
@@ -10,7 +12,7 @@ interface Heard {
   socket: WebSocket;
   messages: { text: string; isBinary: boolean }[];
   closed: Promise<number>;
-  /** Resolves when so many messages came. */
+  /** Resolves once `wanted` messages have arrived. */
   count(wanted: number): Promise<void>;
 }
 
@@ -44,7 +46,7 @@ async function post(nodes: TwoNodes, path: string, object: object): Promise<stri
   return answer.body;
 }
 
-test('a watch over a WebSocket: each event is a text message, and the timeout ends it', async (t) => {
+test('a watch over a WebSocket sends each event as a text message and closes at its timeout', async (t) => {
   const nodes = await twoNodes(t);
   const path = '/api/v1/namespaces/default/configmaps?watch=true';
   const watch = await open(nodes, path);
@@ -65,7 +67,7 @@ test('a watch over a WebSocket: each event is a text message, and the timeout en
   t.false(watch.messages[0]?.isBinary);
   watch.socket.close();
   t.is(await (await open(nodes, `${path}&timeoutSeconds=1`)).closed, 1000);
-  // Browsers give up on a server that agrees to none of what they offer.
+  // Browsers drop the connection if the server accepts none of the offered subprotocols.
   const offered = await open(nodes, path, ['base64.binary.k8s.io']);
   t.is(offered.socket.protocol, 'base64.binary.k8s.io');
   offered.socket.close();
@@ -83,15 +85,15 @@ const refusalOf = async (nodes: TwoNodes, path: string, protocols: string[], opt
     });
   });
 
-test('what cannot be watched or read is refused with a Status, before the handshake', async (t) => {
+test('an invalid WebSocket watch or log request is rejected with a Status before the handshake', async (t) => {
   const nodes = await twoNodes(t);
   t.regex(await refusalOf(nodes, '/api/v1/nothings?watch=true', []), /^404 .*could not find the requested resource/);
   t.regex(await refusalOf(nodes, `${PODS}/gone/log`, []), /^404 .*pods \\"gone\\" not found/);
   t.regex(await refusalOf(nodes, `${PODS}/p/log`, ['v9.k8s.io']), /^400 .*use one of binary\.k8s\.io/);
 });
 
-test('logs over a WebSocket: bytes, or base64 for those who read text only', async (t) => {
-  // Nobody else has written into this log.
+test('logs over a WebSocket are sent as binary messages, or as base64 for text-only clients', async (t) => {
+  // Use fresh nodes, so that no other test has written to this log.
   const nodes = await twoNodes(t, {});
   const attached = await open(nodes, `${PODS}/p/attach?stdin=1&stdout=1`, ['v4.channel.k8s.io']);
   attached.socket.send(Buffer.concat([Buffer.from([0]), Buffer.from('hello\n')]));
@@ -127,7 +129,7 @@ for (const [protocol, decode, outcome] of [
   ['v4.base64.channel.k8s.io', base64, /"reason":"NonZeroExitCode"/],
   ['v5.channel.k8s.io', binary, /"reason":"NonZeroExitCode"/],
 ] as const) {
-  test(`exec over a WebSocket, subprotocol '${protocol}'`, async (t) => {
+  test(`exec works over a WebSocket with the subprotocol '${protocol}'`, async (t) => {
     const nodes = await twoNodes(t);
     const exec = await open(nodes, EXEC, protocol === '' ? [] : [protocol]);
     t.is(exec.socket.protocol, protocol);
@@ -140,7 +142,7 @@ for (const [protocol, decode, outcome] of [
   });
 }
 
-test('port-forward without a subprotocol, and in base64', async (t) => {
+test('port-forward works over a WebSocket without a subprotocol, and with base64 channels', async (t) => {
   const nodes = await twoNodes(t);
   const echo = await listen(t, (server) => server.on('connection', (socket) => socket.pipe(socket)));
   const forwarded = async (protocols: string[], sent: string | Buffer, decode: typeof binary): Promise<string> => {
@@ -161,14 +163,14 @@ async function tokenOf(nodes: TwoNodes): Promise<string> {
   return (JSON.parse(answer) as { status: { token: string } }).status.token;
 }
 
-test('a page in a browser names its token as a subprotocol, which is never the one that is spoken', async (t) => {
+test('a browser can authenticate with a bearer token subprotocol, which is never the subprotocol selected', async (t) => {
   const nodes = await twoNodes(t, { tokens: await tokenKeys() });
   const token = await tokenOf(nodes);
   const named = (bearer: string): string =>
     `base64url.bearer.authorization.k8s.io.${Buffer.from(bearer).toString('base64url')}`;
   const anonymous = { cert: undefined, key: undefined };
   const path = '/api/v1/namespaces/default/configmaps?watch=true';
-  // Known, and then refused for what it may not do.
+  // The token authenticates, and the request is then rejected for lack of permission.
   const known = await refusalOf(nodes, path, [named(token), 'base64.binary.k8s.io'], anonymous);
   t.regex(known, /^403 .*system:serviceaccount:default:page\\" cannot watch/);
   t.regex(await refusalOf(nodes, path, ['x'], anonymous), /^403 .*system:anonymous/);

@@ -1,4 +1,4 @@
-/** Manifests as people save them, read as kubectl reads the same file. */
+/** Tests that YAML request bodies, in the forms that people save them, are parsed as kubectl parses the same file. */
 import test from 'ava';
 import { readYaml, YamlProblem } from '#src/server/apiserver/yaml-body.ts';
 
@@ -40,22 +40,22 @@ const texts: [what: string, text: string | Uint8Array, value: unknown][] = [
 ];
 for (const [what, text, value] of texts) test(`read: ${what}`, (t) => t.deepEqual(read(text), value));
 
-test('integers keep their digits', (t) => {
+test('readYaml keeps all digits of a large integer', (t) => {
   t.is(JSON.stringify(readYaml(bytes('a: 3546343826724305833')).value), '{"a":3546343826724305833}');
 });
 
-test('a key that is there twice is told, and the last counts', (t) => {
+test('readYaml reports a duplicate key and uses its last value', (t) => {
   t.deepEqual(readYaml(bytes('spec:\n  a: 1\n  a: 2')).duplicates, ['spec.a']);
   t.deepEqual(read('a: 1\na: 2'), { a: 2 });
 });
 
-/** Ten times the line before, so many times. */
+/** Builds a YAML "billion laughs" bomb: each of `levels` lines references the previous line ten times. */
 const laughs = (levels: number): string =>
   Array.from({ length: levels }, (_, i) => `a${i}: &a${i} [${`${i === 0 ? 'x' : `*a${i - 1}`},`.repeat(10)}]\n`).join(
     '',
   );
 
-/** The same with merge keys, of a mapping with nothing in it. */
+/** Builds the same kind of bomb from merge keys, starting with an empty mapping. */
 const merges = (levels: number): string =>
   `a0: &a0 {}\n${Array.from({ length: levels }, (_, i) => `a${i + 1}: &a${i + 1} {<<: [${`*a${i},`.repeat(10)}]}\n`).join('')}`;
 

@@ -1,4 +1,7 @@
-/** What the last object of a kind came to is used for the next only where both say the same. */
+/**
+ * Tests of the validation cache, which reuses the results for the previous object of a kind only where both objects are
+ * equal.
+ */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -19,7 +22,7 @@ const pod = (name: string, image = 'web', labels?: Record<string, string>): Pod 
   spec: { containers: [{ name: 'c', image }] },
 });
 
-test('Pods of one template have the same managed fields, each with its own time; another label or image counts', async (t) => {
+test('Pods of one template share their managedFields but not the time, and a differing label or image is still validated', async (t) => {
   const { admin, run, world } = await apiFixture();
   const fieldsOf = async (made: Pod) => {
     const { metadata } = await run(admin.create(PODS, made));
@@ -38,7 +41,7 @@ test('Pods of one template have the same managed fields, each with its own time;
   t.true(isApiError(badName, 'Invalid'), 'so is the name of one that is alike');
 });
 
-test('what the system finds out about a new object is stored with it', async (t) => {
+test('the status that the server computes for a new ValidatingAdmissionPolicy is stored with it', async (t) => {
   const { admin, run } = await apiFixture();
   const policy = {
     apiVersion: 'admissionregistration.k8s.io/v1',
@@ -56,7 +59,7 @@ test('what the system finds out about a new object is stored with it', async (t)
   t.like(stored.status, { observedGeneration: 1 });
 });
 
-test('Pods that differ in the name of their token volume are alike, and nobody manages that volume', async (t) => {
+test("Pods that differ only in their token volume's name share a cache entry, and no manager owns that volume", async (t) => {
   const { admin, run } = await apiFixture({ tokens: await tokenKeys() });
   const first = await run(admin.create(PODS, pod('a')));
   const second = await run(admin.create(PODS, pod('b')));

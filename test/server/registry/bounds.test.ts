@@ -1,4 +1,4 @@
-/** What is kept to be quick is bounded: the oldest goes, and what went is made again. */
+/** Tests that the registry's caches are bounded: the oldest entry is evicted, and is recomputed when needed. */
 import test from 'ava';
 import { compiledBytes } from '#src/api/cel/cel.ts';
 import { Conversion, ConversionNeeded, CONVERTED_MAX } from '#src/api/custom/conversion.ts';
@@ -7,7 +7,7 @@ import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { Programs, PROGRAMS_BYTES_MAX } from '#src/server/registry/programs.ts';
 
-test('compiled expressions are kept up to a number of bytes, however long each is', (t) => {
+test('the cache of compiled CEL expressions is bounded in bytes, however long each expression is', (t) => {
   const programs = new Programs();
   const first = programs.compiled('object.a == 1', 'bool');
   t.is(programs.compiled('object.a == 1', 'bool'), first);
@@ -19,7 +19,7 @@ test('compiled expressions are kept up to a number of bytes, however long each i
   t.is(last(), last(), 'the newest stays');
 });
 
-test('decoded objects are kept up to a number of bytes', (t) => {
+test('the cache of decoded objects is bounded in bytes', (t) => {
   const kind = findKind({ group: '', version: 'v1', resource: 'configmaps' }) as Kind;
   const value = (name: string, bytes: number): Value => {
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data: { a: 'x'.repeat(bytes) } };
@@ -35,7 +35,7 @@ test('decoded objects are kept up to a number of bytes', (t) => {
   t.deepEqual(again, first);
 });
 
-test('converted objects are kept up to a number', (t) => {
+test('the cache of converted objects is bounded in number', (t) => {
   const conversion = new Conversion({
     webhook: {} as ConstructorParameters<typeof Conversion>[0]['webhook'],
     apiVersion: 'example.com/v2',

@@ -1,4 +1,4 @@
-/** Writes that compete without their clients having asked for a condition. */
+/** Tests of concurrent writes whose clients set no precondition. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -10,7 +10,7 @@ const MAPS = core('configmaps');
 const DEFINITIONS = { group: 'apiextensions.k8s.io', version: 'v1', resource: 'customresourcedefinitions' };
 const times = <T>(count: number, make: (i: number) => T): T[] => Array.from({ length: count }, (_, i) => make(i));
 
-test('100 patches of one object at the same time all take effect', async (t) => {
+test('100 concurrent patches of one object all take effect', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(MAPS, object('v1', 'ConfigMap', 'm')));
   const patch = (i: number) =>
@@ -20,7 +20,7 @@ test('100 patches of one object at the same time all take effect', async (t) => 
   t.is(Object.keys(data).length, 100);
 });
 
-test('40 definitions of one group are created at the same time', async (t) => {
+test('40 CRDs of one group can be created concurrently', async (t) => {
   const f = await apiFixture();
   const versions = [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } }];
   const definition = (i: number) => ({
@@ -30,7 +30,7 @@ test('40 definitions of one group are created at the same time', async (t) => {
   t.is((await f.run(Promise.all(times(40, (i) => f.admin.create(DEFINITIONS, definition(i)))))).length, 40);
 });
 
-test('of updates from one version, one wins and the others conflict', async (t) => {
+test('of concurrent updates from the same resourceVersion, one wins and the others get 409', async (t) => {
   const f = await apiFixture();
   const made = await f.run(f.admin.create(MAPS, object('v1', 'ConfigMap', 'm')));
   const outcomes = await f.run(
@@ -44,7 +44,7 @@ const place = { namespace: 'default', name: 'x' };
 const labels = { app: 'x' };
 const RACES = 4;
 
-/** While a webhook judges a write of `slow`, `meanwhile` is written, for the first few reviews. */
+/** Sets up a race: during the first few webhook reviews of a write by `slow`, `meanwhile` makes a competing write. */
 async function racing(meanwhile: (f: ApiFixture, race: number) => Promise<unknown>) {
   let races = 0;
   const fetch: Http['fetch'] = async ({ body }) => {
@@ -96,7 +96,7 @@ for (const [title, write] of Object.entries<Write>({
   'an eviction': { verb: 'evict', ...place, eviction: {} },
   'a delete': { verb: 'delete', resource: PODS, ...place },
 }))
-  test(`${title} without a resourceVersion is written, whatever others write while a webhook is asked`, async (t) => {
+  test(`${title} without a resourceVersion succeeds despite competing writes during its webhook call`, async (t) => {
     const resource = 'resource' in write ? write.resource : PODS;
     const race = await racing(({ admin }, number) =>
       admin.patch(resource, 'x', { type: 'merge', body: { metadata: { labels: { race: `${number}` } } } }, place),
@@ -107,7 +107,7 @@ for (const [title, write] of Object.entries<Write>({
     t.true(race.races() > 0);
   });
 
-test('a JSON patch of scale tests the replicas that it replaces', async (t) => {
+test('a JSON patch of /scale fails its test operation when the replicas changed concurrently', async (t) => {
   const { f, write } = await racing(({ admin }) =>
     admin.patch(DEPLOYMENTS, 'x', { type: 'merge', body: { spec: { replicas: 5 } } }, place),
   );
@@ -121,7 +121,7 @@ test('a JSON patch of scale tests the replicas that it replaces', async (t) => {
   t.like(await f.run(f.admin.get(DEPLOYMENTS, 'x', place)), { spec: { replicas: 5 } });
 });
 
-test('an apply is written while others create and delete its object', async (t) => {
+test('a server-side apply succeeds while others create and delete its object', async (t) => {
   const map = object('v1', 'ConfigMap', 'x');
   const { write } = await racing(({ admin }, number) =>
     number % 2 === 1 ? admin.create(MAPS, map) : admin.delete(MAPS, 'x', place),

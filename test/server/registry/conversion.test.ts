@@ -1,4 +1,4 @@
-/** Conversion webhooks over real TLS on loopback: by URL and through a Service. */
+/** Tests of conversion webhooks over real TLS on loopback, called by URL and through a Service. */
 import test from 'ava';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -26,7 +26,7 @@ interface Asked {
   request: { uid: string; desiredAPIVersion: string; objects: Widget[] };
 }
 
-/** v1beta1 says `length` where v1 says `size`. */
+/** Converts one Widget. The field `length` of v1beta1 is called `size` in v1. */
 function convertOne(object: Widget, desired: string): Widget {
   const { size, length, ...rest } = object.spec;
   const value = size ?? length ?? 0;
@@ -113,7 +113,7 @@ function widget(apiVersion: string, spec: Widget['spec'], name = 'a'): Widget {
   return { apiVersion, kind: 'Widget', metadata: { name }, spec };
 }
 
-test('objects are written in one version and read, listed, patched and watched in another', async (t) => {
+test('with a conversion webhook, objects are written in one version and read, listed, patched and watched in another', async (t) => {
   const f = await fixture(success);
   await f.admin.create(CRDS, definition({ url: f.url, caBundle: f.caBundle }));
   const made = await f.admin.create(OLD, widget('example.com/v1beta1', { length: 3 }), IN);
@@ -137,7 +137,7 @@ test('objects are written in one version and read, listed, patched and watched i
   await f.close();
 });
 
-test('a webhook that knows no other version than v1beta1 is asked in it, and need not repeat the uid', async (t) => {
+test('a conversion webhook that supports only v1beta1 reviews is called in v1beta1 and may omit the uid', async (t) => {
   const versions: unknown[] = [];
   const f = await fixture((asked) => {
     versions.push((asked as KubeObject).apiVersion);
@@ -151,7 +151,7 @@ test('a webhook that knows no other version than v1beta1 is asked in it, and nee
   await f.close();
 });
 
-test('policies and admission webhooks see an object in the version that they ask for', async (t) => {
+test('policies and admission webhooks see a custom resource converted to the version in their rules', async (t) => {
   const shown: unknown[] = [];
   const f = await fixture((asked) => {
     if ((asked as KubeObject).kind !== 'AdmissionReview') return success(asked);
@@ -190,7 +190,7 @@ test('policies and admission webhooks see an object in the version that they ask
   await f.close();
 });
 
-test('a webhook behind a Service is reached at a ready endpoint, its certificate judged by the name of the Service', async (t) => {
+test("a conversion webhook behind a Service is called at a ready endpoint and verified against the Service's name", async (t) => {
   const f = await fixture(success);
   const meta = { name: 'conversion', namespace: 'default' };
   const service = { apiVersion: 'v1', kind: 'Service', metadata: meta, spec: { ports: [{ port: 443 }] } };
@@ -210,7 +210,8 @@ test('a webhook behind a Service is reached at a ready endpoint, its certificate
     message:
       /conversion webhook for example.com\/v1, Kind=Widget failed: .*no endpoints available for service "conversion"/,
   });
-  // The API refuses loopback addresses in slices, as Kubernetes does: this one goes past it into the store.
+  // Write this EndpointSlice directly to the store, because the API rejects loopback addresses in slices, as Kubernetes
+  // does.
   const kind = findKind({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as Kind;
   const put = { type: 'put' as const, key: objectKey(kind, 'default', 'conversion'), ...splitAroundRevision(slice) };
   await f.replica.proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: 5_000 });
@@ -250,7 +251,7 @@ const BROKEN: [string, (asked: Asked) => unknown, RegExp][] = [
   ],
 ];
 for (const [title, answer, message] of BROKEN) {
-  test(`a webhook that ${title} is an error of the request`, async (t) => {
+  test(`a conversion webhook that ${title} fails the request`, async (t) => {
     const f = await fixture(answer);
     await f.admin.create(CRDS, definition({ url: f.url, caBundle: f.caBundle }));
     await f.admin.create(NEW, widget('example.com/v1', { size: 3 }), IN);
@@ -260,7 +261,7 @@ for (const [title, answer, message] of BROKEN) {
   });
 }
 
-test('a webhook with a certificate of another authority is not believed', async (t) => {
+test('a conversion webhook with a certificate from another CA is not trusted', async (t) => {
   const f = await fixture(success);
   const other = await createCrypto().createAuthority({ commonName: 'other', validityDays: 1 });
   const caBundle = Buffer.from(other.certificatePem).toString('base64');

@@ -1,4 +1,4 @@
-/** Services of two families: which they get, which addresses, and what is refused. */
+/** Tests of dual-stack Services: which IP families and addresses they get, and what is rejected. */
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { ipv6RangeFault, secondAddress, secondRange } from '#src/api/second-family.ts';
@@ -36,7 +36,7 @@ for (const [title, given, ipFamilies, ips] of [
   ['headless of both', { clusterIP: 'None', ipFamilyPolicy: 'RequireDualStack' }, BOTH, /^None$/],
   ['its own endpoints of both', { clusterIP: 'None', selector: {} }, BOTH, /^None$/],
 ] as const) {
-  test(`a Service has ${title}`, async (t) => {
+  test(`in a dual-stack cluster, a Service has ${title}`, async (t) => {
     const spec = await made(await dual(), 'a', given as ServiceSpec);
     t.deepEqual(spec.ipFamilies, [...ipFamilies]);
     t.regex((spec.clusterIPs ?? []).join(), ips);
@@ -44,7 +44,7 @@ for (const [title, given, ipFamilies, ips] of [
   });
 }
 
-test('the second family comes and goes with the policy, and its address with it', async (t) => {
+test("changing a Service's ipFamilyPolicy allocates or releases the address of its second family", async (t) => {
   const f = await dual();
   const before = await made(f, 'a', {});
   const update = async (spec: ServiceSpec): Promise<ServiceSpec> =>
@@ -66,7 +66,7 @@ test('the second family comes and goes with the policy, and its address with it'
   t.is((await made(f, 'b', { clusterIP: second })).clusterIP, second, 'it is free again');
 });
 
-test('a cluster that gets a second family leaves its Services as they are', async (t) => {
+test('in a single-stack cluster, PreferDualStack gives one family and RequireDualStack is rejected', async (t) => {
   const f = await apiFixture();
   const preferred = await made(f, 'a', { ipFamilyPolicy: 'PreferDualStack' });
   t.deepEqual(preferred.ipFamilies, ['IPv4']);
@@ -86,7 +86,7 @@ for (const [spec, why] of [
     await t.throwsAsync(made(await dual(), 'a', spec as ServiceSpec), { message: why });
   });
 
-test('each IPv4 address of a Pod has one of IPv6, written as everybody writes it', (t) => {
+test('each IPv4 Pod address maps to one IPv6 address, formatted in canonical form', (t) => {
   t.is(secondAddress('fd00:10:64::/64', '10.64.0.7'), 'fd00:10:64::a40:7');
   t.is(secondRange('fd00:10:64::/64', '10.64.3.0/24'), 'fd00:10:64::a40:300/120');
   for (const text of ['::', '::1', 'fd00:0:0:1::1', '2001:db8:1:2:3:4:5:6', 'fd00:0:1::1:0:0', '1:0:2:3:4:5:6:7'])

@@ -1,4 +1,4 @@
-/** Evictions and the budgets that refuse them. */
+/** Tests of evictions and of the PodDisruptionBudgets that reject them. */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -17,7 +17,7 @@ interface Setup {
   spec: PodDisruptionBudget['spec'];
   /** Whether each Pod is ready. */
   ready: boolean[];
-  /** Of the ReplicaSet; default: as many as there are Pods. */
+  /** The ReplicaSet's replica count. Defaults to the number of Pods. */
   replicas?: number;
   owned?: boolean;
 }
@@ -118,7 +118,7 @@ for (const [what, setup, want] of cases) {
   });
 }
 
-test('an eviction notes what it spends, a dry run spends nothing', async (t) => {
+test("an eviction is recorded in the PodDisruptionBudget's status, and a dry run is not", async (t) => {
   const { evict, budget } = await cluster({ spec: { selector, minAvailable: 1 }, ready: [true, true] });
   t.is(await evict(0, { dryRun: true }), 'evicted');
   t.deepEqual((await budget()).status?.disruptedPods, undefined);
@@ -135,7 +135,7 @@ test('an eviction notes what it spends, a dry run spends nothing', async (t) => 
   t.is(metadata.generation, 1);
 });
 
-test('two evictions at once do not spend the same allowance', async (t) => {
+test('two concurrent evictions cannot both use the last allowed disruption', async (t) => {
   const f = await cluster({ spec: { selector, minAvailable: 1 }, ready: [true, true] });
   const at = (name: string) =>
     f.verbs.write({ verb: 'evict', namespace, name, eviction: { metadata: { name } } }).then(
@@ -146,13 +146,13 @@ test('two evictions at once do not spend the same allowance', async (t) => {
   t.deepEqual(got.toSorted(), [429, 'evicted']);
 });
 
-test("several budgets over one Pod are refused in Kubernetes' words", async (t) => {
+test("evicting a Pod with several PodDisruptionBudgets fails with Kubernetes' message", async (t) => {
   const f = await cluster({ spec: { selector, minAvailable: 0 }, ready: [true] });
   await f.run(f.admin.create(BUDGETS, { metadata: { name: 'other', namespace }, spec: { selector } } as KubeObject));
   t.regex(await f.evict(0), /^500 This pod has more than one PodDisruptionBudget/);
 });
 
-test('an evicted Pod says so, and one that is only deleted does not', async (t) => {
+test('an evicted Pod gets the DisruptionTarget condition, and a deleted Pod does not', async (t) => {
   const { evict, run, admin } = await cluster({ spec: undefined, ready: [true, true] });
   t.is(await evict(0), 'evicted');
   await run(admin.delete(PODS, 'web-1', { namespace }));

@@ -1,4 +1,6 @@
-/** What new clusters have, upgraded ones get: src/server/registry/first-objects.ts. */
+/**
+ * Tests that upgraded clusters get the default objects that new clusters have (src/server/registry/first-objects.ts).
+ */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Definition } from '#src/api/custom/definition.ts';
@@ -34,7 +36,7 @@ const give = async (f: ApiFixture, version: string, objects: KubeObject[], isNew
 const classes = async (f: ApiFixture): Promise<string[]> =>
   (await f.run(f.admin.list(CLASSES))).items.map(({ metadata }) => metadata?.name ?? '');
 
-test('a cluster that is older than a role or the default class gets them; roles come back, a class that was removed does not', async (t) => {
+test('an upgraded cluster gets missing default roles and classes, and a deleted role is restored but a deleted class is not', async (t) => {
   const f = await apiFixture();
   const objects = [role('a', 'pods'), storageClass('local-path')];
   t.is(await give(f, '1', objects), 2);
@@ -46,7 +48,7 @@ test('a cluster that is older than a role or the default class gets them; roles 
   t.is((await f.run(f.admin.get(ROLES, 'a'))).metadata?.name, 'a');
 });
 
-test('a new cluster has the class, and once removed it stays away', async (t) => {
+test('a new cluster gets the default StorageClass, which is not recreated once it is deleted', async (t) => {
   const f = await apiFixture();
   t.is(await give(f, '1', [storageClass('local-path')], true), 1);
   await f.run(f.admin.delete(CLASSES, 'local-path'));
@@ -54,14 +56,14 @@ test('a new cluster has the class, and once removed it stays away', async (t) =>
   t.deepEqual(await classes(f), ['next']);
 });
 
-test('a cluster of a release without a record had the class from the start: its absence means that it was removed', async (t) => {
+test('a cluster from before default objects were recorded is assumed to have deleted its missing default StorageClass', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(ROLES, role(OLD_ROLE, 'pods')));
   t.is(await give(f, '1', [storageClass('local-path')]), 0);
   t.deepEqual(await classes(f), []);
 });
 
-test('whoever has a default class keeps it', async (t) => {
+test('a cluster with its own default StorageClass does not get the built-in one', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CLASSES, storageClass('own')));
   t.is(await give(f, '1', [storageClass('local-path')]), 0);
@@ -88,7 +90,7 @@ const given = [
 const definitions = async (f: ApiFixture): Promise<string[]> =>
   (await f.run(f.admin.list(DEFINITIONS))).items.map(({ metadata }) => metadata?.name ?? '');
 
-test('definitions are given once, and then what they define; who removes them does without', async (t) => {
+test('default CRDs and their objects are installed once, and are not restored after a user deletes them', async (t) => {
   const f = await apiFixture();
   t.is(await give(f, '1', given), 3);
   const resource = { group: 'x.example', version: 'v1', resource: 'gatewayclasses' };
@@ -96,7 +98,7 @@ test('definitions are given once, and then what they define; who removes them do
   await f.run(f.admin.delete(resource, 'kontiki'));
   t.is(await give(f, '2', given), 0);
   await f.run(f.admin.delete(DEFINITIONS, 'apples.x.example'));
-  // The controller that removes its objects does not run here.
+  // Remove the finalizer by hand, because the controller that deletes the CRD's objects does not run here.
   await f.run(
     f.admin.patch(DEFINITIONS, 'apples.x.example', { type: 'merge', body: { metadata: { finalizers: null } } }),
   );
@@ -104,7 +106,7 @@ test('definitions are given once, and then what they define; who removes them do
   t.deepEqual(await definitions(f), ['gatewayclasses.x.example']);
 });
 
-test('a kind of the program itself gets the fields of each release, loses none, and comes back', async (t) => {
+test("Kontiki's own CRD gains the fields of each release, loses none under an older leader, and is restored if deleted", async (t) => {
   const f = await apiFixture();
   const release = (...fields: string[]): KubeObject => {
     const properties = Object.fromEntries(fields.map((name) => [name, { type: 'string' }]));
@@ -134,7 +136,7 @@ test('a kind of the program itself gets the fields of each release, loses none, 
   t.is(await give(f, '1', [release('a'), own]), 1);
 });
 
-test('who installs a newer release of Gateway API by server-side apply takes the definitions over without a conflict', async (t) => {
+test('a server-side apply of a newer Gateway API release takes over the built-in CRDs without a conflict', async (t) => {
   const f = await apiFixture();
   await give(f, '1', ofGateways(), true);
   const [first] = ofGateways();
@@ -144,7 +146,7 @@ test('who installs a newer release of Gateway API by server-side apply takes the
   t.is(done.metadata?.annotations?.['gateway.networking.k8s.io/bundle-version'], 'v1.7.0');
 });
 
-test('a cluster with definitions of a group from elsewhere keeps them, and gets no others of that group', async (t) => {
+test('a cluster that has its own CRDs of a group keeps them and gets no built-in CRDs of that group', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(DEFINITIONS, definition('apples', 'Apple', {})));
   t.is(await give(f, '1', given), 0);
@@ -152,7 +154,7 @@ test('a cluster with definitions of a group from elsewhere keeps them, and gets 
   t.is(await give(f, '1', given), 0);
 });
 
-test('a role that has less than the release gives it is completed, unless it is its owner’s own', async (t) => {
+test("a default ClusterRole gains the release's missing rules, unless its autoupdate annotation is false", async (t) => {
   const f = await apiFixture();
   const own = { ...role('own', 'pods') };
   own.metadata = { name: 'own', annotations: { 'rbac.authorization.kubernetes.io/autoupdate': 'false' } };
@@ -166,7 +168,7 @@ test('a role that has less than the release gives it is completed, unless it is 
   t.is((await rulesOf('own')).length, 1);
 });
 
-test('the manifests of this release: a later leader finds each by the head of its file, also those of a namespace', async (t) => {
+test("a later leader finds each of this release's default objects by its manifest header, including namespaced ones", async (t) => {
   const f = await apiFixture();
   const objects = await readManifests();
   t.is(await give(f, '1', objects, true), objects.length - FIRST_NAMESPACES.length);
@@ -177,7 +179,7 @@ test('the manifests of this release: a later leader finds each by the head of it
   for (const head of heads) t.true(await f.run(isThere(f.admin, head)), JSON.stringify(head));
 });
 
-test('the manifests of this release keep the rules of their kinds, which no cluster checks again', async (t) => {
+test("this release's default objects pass validation, which clusters skip for them", async (t) => {
   const f = await apiFixture();
   const objects = await readManifests();
   const isCustom = ({ kind = '' }: KubeObject): boolean =>
@@ -188,7 +190,7 @@ test('the manifests of this release keep the rules of their kinds, which no clus
   t.is(await f.run(applyFirstObjects(f.admin, custom)), 3);
 });
 
-test('aggregated servers and adapters read whom to trust; what somebody has added stays', async (t) => {
+test('extension-apiserver-authentication publishes the client and front-proxy CAs, and keeps CAs that others added', async (t) => {
   const f = await apiFixture();
   const trust = { client: 'CLIENT\n', frontProxy: 'FRONT\n', frontProxyNames: ['front-proxy-client'] };
   const read = async (): Promise<ConfigMap> => {

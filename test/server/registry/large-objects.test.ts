@@ -1,4 +1,7 @@
-/** What lists, pages and batches of large objects cost: bytes that are decrypted, held, and applied at once. */
+/**
+ * Tests of the cost of lists, pages and batches of large objects: how many bytes are decrypted, held in memory, and
+ * applied at once.
+ */
 import test from 'ava';
 import { findKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -12,7 +15,7 @@ import { sealedFixture } from './encryption/fixture.ts';
 
 const HERE = { namespace: 'default' };
 const RELEASE_BYTES = 800_000;
-/** More than the cache of decrypted values holds. */
+/** The number of large Secrets, which is more than the cache of decrypted values holds. */
 const RELEASES = 24;
 
 async function withReleases() {
@@ -34,7 +37,7 @@ async function withReleases() {
 
 const shared = withReleases();
 
-test.serial('a list of Secrets that were read before decrypts only those that it returns', async (t) => {
+test.serial('a repeated list of Secrets decrypts only the Secrets that it returns', async (t) => {
   const { run, admin, decrypted } = await shared;
   await run(admin.list(SECRETS, { ...HERE, labelSelector: 'none' }));
   const selections: [ListOptions, string[]][] = [
@@ -57,7 +60,7 @@ test.serial('a list of Secrets that were read before decrypts only those that it
 
 for (const labelSelector of ['', 'owner=helm'])
   test.serial(
-    `pages end at their budget in bytes, and together have each object once (selector '${labelSelector}')`,
+    `list pages of large objects respect the byte limit and together contain each object once (selector '${labelSelector}')`,
     async (t) => {
       const { run, admin } = await shared;
       const names: unknown[] = [];

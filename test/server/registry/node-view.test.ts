@@ -1,4 +1,4 @@
-/** What a node may read through the API. */
+/** Tests of what a node may read through the API. */
 import test from 'ava';
 import { findKind, type Kind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -47,7 +47,7 @@ async function statusOf(f: ApiFixture, asked: Promise<unknown>): Promise<number>
   }
 }
 
-test('a node reads the Secrets that its Pods use: another one is refused, and one that is not there is told from it', async (t) => {
+test('a node can read only the Secrets that its Pods use, and gets 403 for other and for missing Secrets', async (t) => {
   const { f, node } = await stage();
   const get = (name: string): Promise<number> => statusOf(f, node.get(kindOf('secrets'), { ...PLACE, name }));
   t.is(await get('mine'), 200);
@@ -60,7 +60,7 @@ test('a node reads the Secrets that its Pods use: another one is refused, and on
   t.is(await statusOf(f, node.get(kindOf('pods'), { ...PLACE, name: 'none' })), 404);
 });
 
-test('a node gets its own Pods whole, and of others what packet rules and names need', async (t) => {
+test('a node gets its own Pods in full, and of other Pods only the fields needed for networking and DNS', async (t) => {
   const { f, node } = await stage();
   const { items } = await f.run(node.list(kindOf('pods'), {}));
   const [own, other] = items
@@ -74,7 +74,7 @@ test('a node gets its own Pods whole, and of others what packet rules and names 
   t.false(JSON.stringify(other).includes('theirs'));
 });
 
-test('a node hears of Pods elsewhere only what changes for it', async (t) => {
+test("a node's watch skips changes to other nodes' Pods that affect no field it can see", async (t) => {
   const { f, node } = await stage();
   const { revision } = await f.run(node.list(kindOf('pods'), {}));
   const watch = await f.run(node.watch(kindOf('pods'), { resourceVersion: String(revision) }));
@@ -88,7 +88,7 @@ test('a node hears of Pods elsewhere only what changes for it', async (t) => {
   watch.cancel();
 });
 
-test('every way in which a Pod names a Secret or a ConfigMap counts', (t) => {
+test('every field in which a Pod can refer to a Secret or ConfigMap gives its node access', (t) => {
   const spec = {
     imagePullSecrets: [{ name: 'login' }],
     volumes: [

@@ -1,4 +1,7 @@
-/** Patches and configurations that do not fit, as kubectl shows them: `The request is invalid: patch: …`. */
+/**
+ * Tests of invalid patches and apply configurations, with the errors that kubectl shows: `The request is invalid:
+ * patch: …`.
+ */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import { kindOf } from '#src/api/kinds.ts';
@@ -45,7 +48,7 @@ const refusals: [why: string, patch: Patch, text: string][] = [
   ],
 ];
 for (const [why, patch, text] of refusals) {
-  test(`422 on "patch": ${why}`, (t) => {
+  test(`an invalid patch gets status 422 for the field "patch": ${why}`, (t) => {
     const error = t.throws(() => applyPatch(DEPLOYMENT, current, patch));
     t.true(isApiError(error, 'Invalid') && error.status === 422);
     t.is(error?.message, ` "" is invalid: patch: Invalid value: ${text}`);
@@ -55,7 +58,7 @@ for (const [why, patch, text] of refusals) {
   });
 }
 
-test('a refused patch of a Secret shows nothing of it: who may patch may not always read', (t) => {
+test('the error for an invalid Secret patch reveals no content, since a user who may patch may not be allowed to read', (t) => {
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: {}, data: { password: 'aHVudGVyMg==' } };
   const type = kindOf('v1', 'Secret')!;
   for (const patch of ['strategic', 'merge'] as const) {
@@ -65,7 +68,7 @@ test('a refused patch of a Secret shows nothing of it: who may patch may not alw
   }
 });
 
-test('a refusal does not carry all of a large patch', (t) => {
+test('the error for a large invalid patch quotes only part of it', (t) => {
   const body = { metadata: { annotations: { a: 'x'.repeat(1024 * 1024) } }, spec: { replicas: 'x' } };
   for (const type of ['strategic', 'merge'] as const) {
     const error = t.throws(() => applyPatch(DEPLOYMENT, current, { type, body }));
@@ -110,11 +113,11 @@ const untyped: [unknown, string[]][] = [
   [{ metadata: { name: 'x', creationTimestamp: null }, spec: { template: { spec: {} } } }, []],
 ];
 for (const [value, problems] of untyped)
-  test(`a configuration is judged by its schema: ${JSON.stringify(value)}`, (t) => {
+  test(`typedProblems checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
     t.deepEqual(typedProblems(value, DEPLOYMENT), problems);
   });
 
-test('server-side apply refuses what has no type, whatever fieldValidation says', async (t) => {
+test('server-side apply rejects an undeclared field, whatever fieldValidation says', async (t) => {
   const f = await apiFixture();
   const at = { namespace: 'default', name: 'c' };
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'c' }, dada: {} };

@@ -1,4 +1,7 @@
-/** A Pod that is bound without being taken apart is what it would have been: a dry run goes the ordinary way. */
+/**
+ * Tests that the fast binding path, which does not decode the Pod, stores the same result as an ordinary update. A dry
+ * run takes the ordinary path and provides the expected result.
+ */
 import test from 'ava';
 import { formatTime, type ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -51,7 +54,7 @@ async function lab() {
       ),
     bind: async (name: string, uid: string, node = 'n"1') =>
       (await f.run(scheduler.batch([{ verb: 'bind', namespace, name, uid, node }])))[0],
-    /** What an update would make of it. */
+    /** Returns the Pod that an ordinary update would produce. */
     wanted: async (name: string, uid: string, node = 'n"1') => {
       const bind = { verb: 'bind' as const, namespace, name, node, uid };
       return (await f.run(verbs.write(bind, { dryRun: true }))).object as Pod;
@@ -66,8 +69,8 @@ function unnumbered({ metadata: { resourceVersion: _any, ...metadata }, ...rest 
   return JSON.stringify({ ...rest, metadata });
 }
 
-// Alone: it counts for all registries.
-test.serial('the stored bytes are those of an update', async (t) => {
+// This test is serial, because it patches a prototype that all registries share.
+test.serial('a fast binding stores the same bytes as an ordinary update', async (t) => {
   const f = await lab();
   const { create, bind } = f;
   // oxlint-disable-next-line typescript/unbound-method -- called with the `this` that it is given
@@ -126,7 +129,7 @@ test.serial('the stored bytes are those of an update', async (t) => {
   t.is(count, 5, 'policies are shown the whole Pod');
 });
 
-test('what clients have made of managedFields is treated as in an update', async (t) => {
+test('a fast binding treats unusual managedFields as an ordinary update does', async (t) => {
   const f = await lab();
   const first = await f.create('first', {});
   await f.bind('first', first.metadata.uid ?? '');
@@ -146,7 +149,7 @@ test('what clients have made of managedFields is treated as in an update', async
     'of-nothing': { ...entry, fieldsV1: {} },
     'of-the-binding': { ...entry, manager: 'kube-scheduler', subresource: 'binding' },
     'long-name': { ...entry, manager: 'm'.repeat(300_000) },
-    // An entry with nothing in it: nobody keeps books any more.
+    // An empty entry turns off managedFields tracking.
     none: {},
   };
   const metadata = { labels: { a: 'b' }, managedFields: [entry] };
@@ -154,7 +157,7 @@ test('what clients have made of managedFields is treated as in an update', async
   const volumeClaimTemplate = { metadata, spec: { accessModes: ['ReadWriteOnce'], resources } };
   const spec = { containers, volumes: [{ name: 'v', ephemeral: { volumeClaimTemplate } }] };
   for (const [name, book] of Object.entries(books)) {
-    // Only an earlier release took such a template from a client.
+    // Create the Pod as a controller, because only an earlier release accepted such a template from a client.
     const controller = f.registry.clientFor({ user: 'system:kube-controller-manager', groups: [] });
     const made = await f.run(controller.create<Pod>(PODS, { metadata: { name, namespace }, spec }));
     const changed = { ...made, metadata: { ...made.metadata, managedFields: [book] } };
@@ -165,7 +168,7 @@ test('what clients have made of managedFields is treated as in an update', async
   }
 });
 
-test('each binding has its own time, also when a second passed while the first was planned', async (t) => {
+test('each fast binding gets its own timestamp, even when a second passes while the first is planned', async (t) => {
   const f = await lab();
   const made = [await f.create('a', {}), await f.create('b', {}), await f.create('c', {})];
   const wallMs = f.clock.wallMs.bind(f.clock);
@@ -185,7 +188,7 @@ test('each binding has its own time, also when a second passed while the first w
   }
 });
 
-test('whoever binds a Pod is not told what is wrong with its spec, which others wrote', async (t) => {
+test("binding a Pod returns no warnings about the Pod's spec, which the scheduler did not write", async (t) => {
   const f = await lab();
   for (const name of ['the.first', 'the.next']) {
     const { metadata } = await f.create(name, {});

@@ -1,6 +1,7 @@
 /**
- * Whatever a release stored can be restored, read, changed in other fields and deleted. The wrong objects are generated for every field
- * of every kind, so a new rule is covered without a new case. `npm test` tries a fixed tenth of them, and `npm run test:long` all.
+ * Tests of validation ratcheting: whatever an earlier release stored can be restored, read, changed in other fields and
+ * deleted. The invalid objects are generated for every field of every kind, so a new rule is covered without a new
+ * case. `npm test` tries a fixed tenth of them, and `npm run test:long` all.
  */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
@@ -36,50 +37,53 @@ async function restoreChangeAndDelete(f: ApiFixture, kind: Kind, old: KubeObject
 }
 
 const isTried = share(process.env['KONTIKI_SEEDS'] === undefined ? 0.1 : 1);
-/** These depend on the address and port ranges of the cluster, not on the release. */
+/** Matches the errors that depend on the cluster's address and port ranges rather than on the release. */
 const OF_THE_CLUSTER =
   /^Service .* is invalid: spec\.(clusterIPs?|ipFamil\w+|healthCheckNodePort|ports\[\d\]\.nodePort)\b/;
 
-test.serial('an object that any rule refuses today can be restored, changed in other fields and deleted', async (t) => {
-  const { json: openapi } = await (await serverFixture()).ask({ url: '/openapi/v2' });
-  const stored = KINDS.filter(({ kind }) => !kind.endsWith('Review'));
-  const rules = new Set<string>();
-  const lockedOut: string[] = [];
-  const fresh = async () => {
-    const made = await apiFixture();
-    await made.run(made.admin.create(core('serviceaccounts'), object('v1', 'ServiceAccount', 'default')));
-    return made;
-  };
-  let f = await fresh();
-  for (const step of wrongValues(openapi, stored).flatMap(({ steps }) => steps)) {
-    if (typeof step === 'string' || !isTried(step.name ?? '')) continue;
-    const sent = JSON.parse(JSON.stringify(step.body).replaceAll('$ns', 'default')) as KubeObject;
-    const kind = kindOf(sent.apiVersion ?? '', sent.kind ?? '')!;
-    let old: KubeObject;
-    try {
-      old = decodeKind(sent, kind, { fieldValidation: 'Ignore' }).object;
-    } catch {
-      continue; // No release stored a value of another type.
+test.serial(
+  "an object that today's validation rejects can be restored, changed in other fields and deleted",
+  async (t) => {
+    const { json: openapi } = await (await serverFixture()).ask({ url: '/openapi/v2' });
+    const stored = KINDS.filter(({ kind }) => !kind.endsWith('Review'));
+    const rules = new Set<string>();
+    const lockedOut: string[] = [];
+    const fresh = async () => {
+      const made = await apiFixture();
+      await made.run(made.admin.create(core('serviceaccounts'), object('v1', 'ServiceAccount', 'default')));
+      return made;
+    };
+    let f = await fresh();
+    for (const step of wrongValues(openapi, stored).flatMap(({ steps }) => steps)) {
+      if (typeof step === 'string' || !isTried(step.name ?? '')) continue;
+      const sent = JSON.parse(JSON.stringify(step.body).replaceAll('$ns', 'default')) as KubeObject;
+      const kind = kindOf(sent.apiVersion ?? '', sent.kind ?? '')!;
+      let old: KubeObject;
+      try {
+        old = decodeKind(sent, kind, { fieldValidation: 'Ignore' }).object;
+      } catch {
+        continue; // Skip this case, because no release stored a value of the wrong type.
+      }
+      const tried = f.admin.create(kind, old, { ...(kind.namespaced && place), dryRun: true });
+      const error: unknown = await f.run(tried.catch((why: unknown) => why));
+      if (!isApiError(error, 'Invalid')) continue;
+      const rule = `${kind.kind} ${error.details?.causes?.map(({ field, reason }) => `${field} ${reason}`).join()}`;
+      if (rules.has(rule)) continue;
+      rules.add(rule);
+      try {
+        await f.run(restoreChangeAndDelete(f, kind, old));
+        if (kind.kind === 'Namespace') f = await fresh();
+      } catch (why) {
+        if (!OF_THE_CLUSTER.test(messageOf(why))) lockedOut.push(`${kind.kind} ${step.name}: ${messageOf(why)}`);
+        f = await fresh();
+      }
     }
-    const tried = f.admin.create(kind, old, { ...(kind.namespaced && place), dryRun: true });
-    const error: unknown = await f.run(tried.catch((why: unknown) => why));
-    if (!isApiError(error, 'Invalid')) continue;
-    const rule = `${kind.kind} ${error.details?.causes?.map(({ field, reason }) => `${field} ${reason}`).join()}`;
-    if (rules.has(rule)) continue;
-    rules.add(rule);
-    try {
-      await f.run(restoreChangeAndDelete(f, kind, old));
-      if (kind.kind === 'Namespace') f = await fresh();
-    } catch (why) {
-      if (!OF_THE_CLUSTER.test(messageOf(why))) lockedOut.push(`${kind.kind} ${step.name}: ${messageOf(why)}`);
-      f = await fresh();
-    }
-  }
-  t.deepEqual(lockedOut, []);
-  t.true(rules.size > 100, `${rules.size} rules were tried`);
-});
+    t.deepEqual(lockedOut, []);
+    t.true(rules.size > 100, `${rules.size} rules were tried`);
+  },
+);
 
-test.serial('after a new rule for Pods and workloads, a stored Deployment still gets its Pods', async (t) => {
+test.serial('a stored Deployment still gets its Pods after a new validation rule rejects its template', async (t) => {
   const plane = await controlPlane();
   const { admin, run, pass } = plane;
   const labels = { app: 'web' };
@@ -104,7 +108,7 @@ test.serial('after a new rule for Pods and workloads, a stored Deployment still 
   await t.throwsAsync(run(admin.create(PODS, pod('new'))), { message: /needs a tag/ });
 });
 
-test('a stored fault excuses no new one, wherever its item moves', async (t) => {
+test('a stored invalid list item may move, but does not excuse a new invalid item', async (t) => {
   const f = await apiFixture();
   const TEMPLATES = core('podtemplates');
   const withEnv = (...names: string[]) => ({
@@ -117,7 +121,7 @@ test('a stored fault excuses no new one, wherever its item moves', async (t) => 
   t.regex((await refusal(f, change('FIRST', 'a=b', 'a=b'))).message, /env\[2\]/);
 });
 
-test('a label can be added beside a stored one that is refused today', async (t) => {
+test('a label can be added next to a stored label that is invalid today', async (t) => {
   const f = await apiFixture();
   const MAPS = core('configmaps');
   await f.run(restorer(f).create(MAPS, { metadata: { name: 'old', ...place, labels: { 'a b': 'x' } } }));
@@ -126,7 +130,7 @@ test('a label can be added beside a stored one that is refused today', async (t)
   t.regex((await refusal(f, add({ 'd e': 'x' }))).message, /invalid: metadata.labels: Invalid value: "d e"/);
 });
 
-test('a restore changes no immutable field, and stores no name that is not a key', async (t) => {
+test('a restore cannot change an immutable field or store a name that is not a valid key', async (t) => {
   const f = await apiFixture();
   const MAPS = core('configmaps');
   const fixed = await f.run(f.admin.create(MAPS, object('v1', 'ConfigMap', 'fixed', { immutable: true })));
@@ -134,7 +138,7 @@ test('a restore changes no immutable field, and stores no name that is not a key
   t.is((await refusal(f, restorer(f).create(MAPS, object('v1', 'ConfigMap', 'a/b')))).code, 422);
 });
 
-test('a stored value that cannot be decoded today stays in a patch and an apply of other fields', async (t) => {
+test('a stored value that cannot be decoded today survives a patch and an apply of other fields', async (t) => {
   const f = await apiFixture();
   const LEASES = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
   const lease = (spec: object) => object('coordination.k8s.io/v1', 'Lease', 'old', { spec });
@@ -146,7 +150,7 @@ test('a stored value that cannot be decoded today stays in a patch and an apply 
   t.is((await refusal(f, f.admin.patch(LEASES, 'old', merge({ spec: { renewTime: 'dusk' } }), place))).code, 422);
 });
 
-test('a stored definition keeps its rules, and can grow, although they are too expensive or too loosely typed today', async (t) => {
+test('a stored CRD keeps its rules and can be extended, even if the rules are too costly or loosely typed today', async (t) => {
   const f = await apiFixture();
   const DEFINITIONS = kindOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
   const ruled = (rule: string) => ({ 'x-kubernetes-validations': [{ rule }] });
@@ -165,7 +169,7 @@ test('a stored definition keeps its rules, and can grow, although they are too e
   t.regex((await refusal(f, f.admin.create(BOATS, boat))).message, /failed rule: self != 0.0/);
 });
 
-test('a Pod requests as a whole what its containers do, and a stored one keeps the request that it has', async (t) => {
+test("Pod-level requests default to the sum of the containers' requests, and a stored Pod keeps its own", async (t) => {
   const f = await apiFixture();
   const own = { resources: { requests: { cpu: '250m', memory: '64Mi' } } };
   const made = await f.run(f.admin.create(PODS, pod('new', { resources: { limits: { cpu: '2' } } }, own)));
@@ -177,7 +181,7 @@ test('a Pod requests as a whole what its containers do, and a stored one keeps t
   t.deepEqual((changed as Pod).spec?.resources?.requests, { cpu: '2' });
 });
 
-test('a stop signal must be one, unless it was stored before', async (t) => {
+test('an invalid stopSignal is rejected, unless it was already stored', async (t) => {
   const f = await apiFixture();
   const odd = pod('odd', {}, { lifecycle: { stopSignal: 'STOP NOW' } });
   t.regex((await refusal(f, f.admin.create(PODS, odd))).message, /lifecycle.stopSignal: Unsupported value/);

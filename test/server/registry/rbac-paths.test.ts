@@ -30,7 +30,7 @@ function may(f: ApiFixture, who: { user: string; groups: string[] }, verb: strin
 for (const [user, groups, verb, path, want] of [
   ['system:anonymous', ['system:unauthenticated'], 'get', '/version', true],
   ['system:anonymous', ['system:unauthenticated'], 'get', '/livez', true],
-  // No role gives it; kube-apiserver answers health checks always.
+  // No role grants this, but kube-apiserver always answers health checks.
   ['system:anonymous', ['system:unauthenticated'], 'head', '/livez', true],
   ['system:anonymous', ['system:unauthenticated'], 'get', '/apis', false],
   ['system:anonymous', ['system:unauthenticated'], 'get', '/livez/ping', false],
@@ -44,21 +44,21 @@ for (const [user, groups, verb, path, want] of [
   ['prometheus', ['system:monitoring', ALL], 'get', '/readyz/ping', true],
   ['root', ['system:masters'], 'delete', '/anything', true],
 ] as const) {
-  test(`${user} of ${groups.join()} may ${want ? '' : 'not '}${verb} ${path}`, async (t) => {
+  test(`the user ${user} in the groups ${groups.join()} may ${want ? '' : 'not '}${verb} ${path}`, async (t) => {
     const f = await seeded();
     const refusal = `forbidden: User "${user}" cannot ${verb} path "${path}"`;
     t.is(may(f, { user, groups: [...groups] }, verb, path), want || refusal);
   });
 }
 
-test('before the first roles are written, discovery and health are open as they will be', async (t) => {
+test('before the default roles exist, discovery and health have the same permissions as afterwards', async (t) => {
   const f = await apiFixture();
   t.true(may(f, { user: 'jane', groups: [ALL] }, 'get', '/apis'));
   t.not(may(f, { user: 'jane', groups: [ALL] }, 'get', '/metrics'), true);
   t.not(may(f, { user: 'eve', groups: ['system:unauthenticated'] }, 'get', '/apis'), true);
 });
 
-test('a role of paths: it counts when it is bound, and is told of by both questions about oneself', async (t) => {
+test('a ClusterRole with nonResourceURLs applies once it is bound, and shows in access and rules reviews', async (t) => {
   const f = await seeded();
   const jane = { user: 'jane', groups: [ALL] };
   const rules = [
@@ -98,7 +98,7 @@ test('a role of paths: it counts when it is bound, and is told of by both questi
   t.true(held.resourceRules.some(({ resources }) => resources.includes('selfsubjectreviews')));
 });
 
-test('what is gathered: by label, in the order of names, each rule once, never itself', (t) => {
+test('role aggregation selects ClusterRoles by label in name order, deduplicates rules, and skips the role itself', (t) => {
   const rule = (resource: string) => ({ apiGroups: [''], resources: [resource], verbs: ['get'] });
   const role = (name: string, resources: string[]): ClusterRole => ({
     metadata: { name, labels: { part: 'yes' } },

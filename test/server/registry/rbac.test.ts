@@ -27,7 +27,7 @@ const bind = (kind: string, to: string, toKind: string, subjects: unknown[] = [U
   metadata: kind === 'RoleBinding' ? { name: 'b', namespace: 'default' } : { name: 'b' },
 });
 
-test('without a binding everything is refused, in the words of Kubernetes', async (t) => {
+test("a user without a binding is denied with Kubernetes' message", async (t) => {
   const f = await apiFixture();
   t.deepEqual(await refusal(f, jane(f).list(PODS, { namespace: 'default' })), {
     code: 403,
@@ -35,7 +35,7 @@ test('without a binding everything is refused, in the words of Kubernetes', asyn
   });
 });
 
-test('a role allows its verbs, resources and names in its namespace only', async (t) => {
+test('a Role allows only its verbs, resources and resource names, and only in its namespace', async (t) => {
   const f = await apiFixture();
   const rules = [
     { apiGroups: [''], resources: ['pods'], verbs: ['get', 'list'] },
@@ -60,14 +60,14 @@ test('a role allows its verbs, resources and names in its namespace only', async
     t.is((await refusal(f, refused)).code, 403);
   }
   t.is((await refusal(f, jane(f).get(core('configmaps'), 'mine', { namespace: 'default' }))).code, 404);
-  // As `kubectl wait` and informers of one object ask for it.
+  // List by a name selector, as `kubectl wait` and single-object informers do.
   const mine = { namespace: 'default', fieldSelector: 'metadata.name=mine' };
   t.deepEqual((await f.run(jane(f).list(core('configmaps'), mine))).items, []);
   const watch = await f.run(jane(f).watch(core('configmaps'), mine));
   watch.cancel();
 });
 
-test('a binding in a namespace holds for the Namespace itself, and for no other', async (t) => {
+test('a RoleBinding grants access to its own Namespace object, and to no other', async (t) => {
   const f = await apiFixture();
   const rules = [{ apiGroups: [''], resources: ['namespaces'], verbs: ['get', 'list'] }];
   await f.run(f.admin.create(rbac('clusterroles'), clusterRole('r', rules)));
@@ -81,7 +81,7 @@ test('a binding in a namespace holds for the Namespace itself, and for no other'
   t.is((await refusal(f, jane(f).list(NAMESPACES))).code, 403);
 });
 
-test('a user may have the name of what every object of the language has', async (t) => {
+test("a user named 'constructor' gets an ordinary 403, despite the Object.prototype member of that name", async (t) => {
   const f = await apiFixture();
   const user = f.registry.clientFor({ user: 'constructor', groups: ['system:authenticated'] });
   t.is((await refusal(f, user.list(PODS, { namespace: 'default' }))).code, 403);
@@ -95,7 +95,7 @@ for (const [what, subject, identity] of [
     { user: 'system:serviceaccount:default:robot', groups: [] },
   ],
 ] as const) {
-  test(`a cluster-wide binding of ${what}`, async (t) => {
+  test(`a ClusterRoleBinding grants exactly its role's verbs to ${what}`, async (t) => {
     const f = await apiFixture();
     const rules = [{ apiGroups: ['*'], resources: ['*'], verbs: ['list'] }];
     await f.run(f.admin.create(rbac('clusterroles'), clusterRole('lister', rules)));
@@ -108,7 +108,7 @@ for (const [what, subject, identity] of [
   });
 }
 
-test('an aggregated role is what its parts are, and theirs', async (t) => {
+test('an aggregated ClusterRole has the rules of the roles that it selects, transitively', async (t) => {
   const f = await apiFixture();
   const gathers = (label: string) => ({
     aggregationRule: { clusterRoleSelectors: [{ matchLabels: { [label]: 'true' } }] },
@@ -124,7 +124,7 @@ test('an aggregated role is what its parts are, and theirs', async (t) => {
   t.deepEqual((await f.run(jane(f).list(PODS, { namespace: 'default' }))).items, []);
 });
 
-test('nobody gives away what they do not hold, unless they may escalate or bind', async (t) => {
+test('a user cannot grant permissions that they lack, unless they have the verb escalate or bind', async (t) => {
   const f = await apiFixture();
   const rules = [
     { apiGroups: ['rbac.authorization.k8s.io'], resources: ['roles', 'rolebindings'], verbs: ['create'] },
@@ -153,7 +153,7 @@ test('nobody gives away what they do not hold, unless they may escalate or bind'
   t.is((await f.run(jane(f).create(PODS, pod('now')))).metadata?.name, 'now');
 });
 
-test('may I: the answer is what the request would get', async (t) => {
+test('a SelfSubjectAccessReview gives the same decision as the real request, with the granting rule', async (t) => {
   const f = await apiFixture();
   const reviews = { group: 'authorization.k8s.io', version: 'v1', resource: 'selfsubjectaccessreviews' };
   const ask = async (): Promise<unknown> => {
@@ -170,7 +170,7 @@ test('may I: the answer is what the request would get', async (t) => {
   });
 });
 
-test('the roles that every cluster starts with: view reads, edit writes, admin gives, none sees too much', async (t) => {
+test('the default roles view, edit and admin allow reading, writing and granting, and nothing more', async (t) => {
   const f = await apiFixture();
   await f.run(applyFirstObjects(f.admin, manifests()));
   const secrets = core('secrets');
@@ -205,7 +205,7 @@ test('the roles that every cluster starts with: view reads, edit writes, admin g
   });
 });
 
-test('what one may is told as the roles say it: single objects and kinds that are not built in too', async (t) => {
+test("a SelfSubjectRulesReview returns the roles' rules as written, including resource names and custom kinds", async (t) => {
   const f = await apiFixture();
   const rules = [
     { apiGroups: ['example.com'], resources: ['widgets'], verbs: ['get', 'list'] },
@@ -224,7 +224,7 @@ test('what one may is told as the roles say it: single objects and kinds that ar
   t.deepEqual(resourceRules.slice(-2), rules);
 });
 
-test('an apply or a PUT that finds no object needs the verb create', async (t) => {
+test('an apply or a PUT that creates the object needs the verb create', async (t) => {
   const f = await apiFixture();
   const leases = { group: 'coordination.k8s.io', version: 'v1', resource: 'leases' };
   const rule = (...verbs: string[]): Rules => [{ apiGroups: [leases.group], resources: ['leases'], verbs }];
@@ -242,7 +242,7 @@ test('an apply or a PUT that finds no object needs the verb create', async (t) =
   await f.run(jane(f).update(leases, lease('b')));
 });
 
-test('who lacks the rules of a role cannot label it or end its aggregation, but may change its finalizers', async (t) => {
+test("a user who lacks a ClusterRole's permissions cannot change its labels or aggregation rule, but may change its finalizers", async (t) => {
   const f = await apiFixture();
   const roles = rbac('clusterroles');
   const clerk = [{ apiGroups: [roles.group], resources: ['clusterroles'], verbs: ['patch'] }];

@@ -70,7 +70,7 @@ async function refused(
   throw new Error('it was not refused');
 }
 
-test('create sets what the system owns and answers with the revision of the write', async (t) => {
+test('create sets the server-owned metadata and returns the revision of the write', async (t) => {
   const f = await apiFixture();
   const made = await f.run(
     f.admin.create(CONFIGMAPS, {
@@ -86,7 +86,7 @@ test('create sets what the system owns and answers with the revision of the writ
   t.deepEqual(await f.run(f.admin.get(CONFIGMAPS, 'a', { namespace: 'default' })), made);
 });
 
-test('create is refused in Kubernetes words, after the state was confirmed', async (t) => {
+test("an invalid or conflicting create is rejected with Kubernetes' message, after the state was confirmed", async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CONFIGMAPS, configMap('a')));
   const before = f.replica.counts.confirmed;
@@ -116,7 +116,7 @@ test('create is refused in Kubernetes words, after the state was confirmed', asy
   });
 });
 
-test('generateName gives a free name', async (t) => {
+test('generateName gives each object a different name with a random suffix', async (t) => {
   const f = await apiFixture();
   const object: ConfigMap = { ...configMap(''), metadata: { generateName: 'job-', namespace: 'default' } };
   const first = await f.run(f.admin.create(CONFIGMAPS, object));
@@ -125,14 +125,14 @@ test('generateName gives a free name', async (t) => {
   t.not(first.metadata?.name, second.metadata?.name);
 });
 
-test('a race lost at apply is judged again from the newer state', async (t) => {
+test('a create that loses a race in the store is re-evaluated and gets AlreadyExists', async (t) => {
   const f = await apiFixture();
   const other = f.registry.clientFor({ user: 'other', groups: ['system:masters'] });
   f.replica.interfere(async () => await other.create(CONFIGMAPS, configMap('a', { by: 'other' })));
   t.like(await refused(f, f.admin.create(CONFIGMAPS, configMap('a', { by: 'me' }))), { reason: 'AlreadyExists' });
 });
 
-test('update is optimistic: an old revision is a conflict, none is unconditional, the same changes nothing', async (t) => {
+test('an update conflicts on an old resourceVersion, is unconditional without one, and is a no-op when nothing changes', async (t) => {
   const f = await apiFixture();
   const first = await f.run(f.admin.create(CONFIGMAPS, configMap('a', { n: '1' })));
   const second = await f.run(f.admin.update(CONFIGMAPS, { ...first, data: { n: '2' } }));
@@ -156,7 +156,7 @@ test('update is optimistic: an old revision is a conflict, none is unconditional
   );
 });
 
-test('status and spec are written apart, and only spec moves the generation', async (t) => {
+test('status and spec are written separately, and only a spec change increases the generation', async (t) => {
   const f = await apiFixture();
   const made = await f.run(f.admin.create(DEPLOYMENTS, deployment('d')));
   t.is(made.metadata?.generation, 1);
@@ -175,7 +175,7 @@ test('status and spec are written apart, and only spec moves the generation', as
   t.like(viaStatus, { status: { replicas: 1 } });
 });
 
-test('patches retry by themselves and keep to the scale subresource', async (t) => {
+test('a patch is retried after a concurrent write, and a patch of /scale returns a Scale', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CONFIGMAPS, configMap('a', { n: '1' })));
   f.replica.interfere(
@@ -256,7 +256,7 @@ for (const [title, given, want] of deletions) {
   });
 }
 
-test('delete preconditions and dry run', async (t) => {
+test('delete honours preconditions, and a dry run changes nothing', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CONFIGMAPS, configMap('a')));
   t.like(await refused(f, f.admin.delete(CONFIGMAPS, 'a', { namespace: 'default', preconditions: { uid: 'other' } })), {
@@ -269,7 +269,7 @@ test('delete preconditions and dry run', async (t) => {
   t.like(await refused(f, f.admin.create(CONFIGMAPS, configMap('a'), { dryRun: true })), { code: 409 });
 });
 
-test('a namespace closes when deleted and goes when finalized; the first ones are protected', async (t) => {
+test('a deleted Namespace rejects new objects and is removed once finalized, and the default namespaces cannot be deleted', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(NAMESPACES, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'dev' } }));
   const closing = (await f.run(f.admin.delete(NAMESPACES, 'dev'))) as Namespace;
@@ -290,7 +290,7 @@ test('a namespace closes when deleted and goes when finalized; the first ones ar
   });
 });
 
-test('a create that races with the end of its namespace is refused at apply', async (t) => {
+test('a create that races with the deletion of its Namespace is rejected', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(NAMESPACES, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'dev' } }));
   f.replica.interfere(async () => await f.admin.delete(NAMESPACES, 'dev'));
@@ -309,7 +309,7 @@ function service(name: string, spec: object = {}): Service {
   };
 }
 
-test('Services own their addresses: allocated, refused when taken, kept, released', async (t) => {
+test("a Service's ClusterIP and node port are allocated, rejected when taken, kept on update, and released on deletion", async (t) => {
   const f = await apiFixture();
   const kubernetes = await f.run(
     f.admin.create(SERVICES, kubernetesService({ serviceCidr: '10.96.0.0/16', apiServerPort: 6443 })),
@@ -337,7 +337,7 @@ test('Services own their addresses: allocated, refused when taken, kept, release
     f.admin.update(SERVICES, service('a', { type: 'NodePort', ports: [{ port: 80 }] })),
   )) as Service;
   t.is(again.spec?.clusterIP, ip);
-  // Not that it is out of the range: it may not change at all.
+  // The error must say that the ClusterIP is immutable, not that it is out of range.
   const moved = { ...again, spec: { ...again.spec, clusterIP: '192.168.0.1', clusterIPs: ['192.168.0.1'] } } as Service;
   t.regex(
     (await refused(f, f.admin.update(SERVICES, moved))).message,
@@ -372,7 +372,7 @@ test('Services own their addresses: allocated, refused when taken, kept, release
   t.deepEqual(headless.spec?.clusterIPs, ['None']);
 });
 
-test('a node port stays with the name of its port, and TCP and UDP of one port share it', async (t) => {
+test("a node port follows its port's name across updates, and TCP and UDP on the same port share it", async (t) => {
   const f = await apiFixture();
   const portsOf = async (write: Promise<unknown>) => ((await f.run(write)) as Service).spec?.ports ?? [];
   const http = { name: 'http', port: 443 };
@@ -393,7 +393,7 @@ test('a node port stays with the name of its port, and TCP and UDP of one port s
   t.not(other?.nodePort, first);
 });
 
-test('who stops being a load balancer has no address of one any more', async (t) => {
+test('a Service that stops being a LoadBalancer loses its load balancer status', async (t) => {
   const f = await apiFixture();
   const made = (await f.run(f.admin.create(SERVICES, service('a', { type: 'LoadBalancer' })))) as Service;
   const status = { loadBalancer: { ingress: [{ ip: '192.0.2.1' }] } };
@@ -404,7 +404,7 @@ test('who stops being a load balancer has no address of one any more', async (t)
   t.deepEqual((await patch({ spec: { type: 'ClusterIP' } })).status, { loadBalancer: {} });
 });
 
-test('what no Service of this cluster can have is refused with its field', async (t) => {
+test('a Service that the cluster cannot support is rejected with the offending field', async (t) => {
   const f = await apiFixture();
   const why = async (spec: object): Promise<string> =>
     (await refused(f, f.admin.create(SERVICES, service('x', spec)))).message;
@@ -415,7 +415,7 @@ test('what no Service of this cluster can have is refused with its field', async
   t.regex(await why({ ipFamilyPolicy: 'RequireDualStack' }), /spec\.ipFamilyPolicy: .*not configured for dual-stack/);
   t.regex(await why({ type: 'NodePort', healthCheckNodePort: 30_001 }), /spec\.healthCheckNodePort/);
   await f.run(f.admin.create(SERVICES, service('signals', { ports: [{ port: 80, protocol: 'SCTP' }] })));
-  // Endpoints of one's own.
+  // A headless Service without a selector may use any IP family, because the user provides its endpoints.
   const own = { clusterIP: 'None', selector: {}, ipFamilies: ['IPv6'] };
   await f.run(f.admin.create(SERVICES, service('own', own)));
   const preferred = (await f.run(
@@ -424,7 +424,7 @@ test('what no Service of this cluster can have is refused with its field', async
   t.deepEqual(preferred.spec?.ipFamilies, ['IPv4']);
 });
 
-test('a port for health checks is allocated like a node port, kept, and released', async (t) => {
+test('a healthCheckNodePort is allocated like a node port, kept on update, and released', async (t) => {
   const f = await apiFixture();
   const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
   const made = (await f.run(f.admin.create(SERVICES, service('a', local)))) as Service;
@@ -439,7 +439,7 @@ test('a port for health checks is allocated like a node port, kept, and released
   await f.run(f.admin.create(SERVICES, taken));
 });
 
-test('a port for health checks that an earlier release stored without a claim gets one, and takes none from others', async (t) => {
+test('a healthCheckNodePort stored without an allocation record gets one, without taking the port from another Service', async (t) => {
   const f = await apiFixture();
   const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
   const ports = [30_500, 30_501];
@@ -450,9 +450,10 @@ test('a port for health checks that an earlier release stored without a claim ge
     await f.run(f.replica.proposer.propose([{ conditions: [], operations: [range] }], { deadlineMs: 1_000 }));
   }
   const taker = (port: number) => service(`t${port}`, { type: 'NodePort', ports: [{ port: 80, nodePort: port }] });
-  // Nobody knew that it was taken.
+  // This create succeeds, because nothing records that the port is taken.
   await f.run(f.admin.create(SERVICES, taker(30_500)));
-  // What was valid then: a port that was kept when the policy had changed, and an address that is refused today.
+  // Store values that were valid in the earlier release: a port kept after the policy changed, and an address that is
+  // rejected today.
   const olds = { kept: { externalTrafficPolicy: 'Cluster' }, refused: { externalIPs: ['127.0.0.1'] } };
   for (const [name, old] of Object.entries(olds)) {
     const made = (await f.run(f.admin.create(SERVICES, service(name, local)))) as Service;
@@ -465,7 +466,7 @@ test('a port for health checks that an earlier release stored without a claim ge
   t.is(kept.spec?.healthCheckNodePort, undefined);
   const allocated = /provided port is already allocated/;
   t.regex((await refused(f, f.admin.create(SERVICES, taker(30_501)))).message, allocated);
-  // The one that shares its port can still be changed, and leaves it to the other when it goes.
+  // The Service that shares its port can still be changed, and deleting it leaves the port allocated to the other.
   const [shared] = (await f.run(f.admin.list<Service>(SERVICES, { fieldSelector: 'metadata.name=s30500' }))).items;
   await f.run(f.admin.update(SERVICES, { ...shared!, metadata: { ...shared!.metadata, labels: { a: 'b' } } }));
   for (const port of ports) await f.run(f.admin.delete(SERVICES, `s${port}`, { namespace: 'default' }));
@@ -474,7 +475,7 @@ test('a port for health checks that an earlier release stored without a claim ge
   await f.run(f.admin.create(SERVICES, taker(30_501)));
 });
 
-test('what an earlier release stored and is refused today may stay, and the rest of the Service can change', async (t) => {
+test('a Service with stored values that are invalid today can still be changed in its other fields', async (t) => {
   const f = await apiFixture();
   const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
   const made = (await f.run(f.admin.create(SERVICES, service('old', local)))) as Service;
@@ -497,7 +498,7 @@ test('what an earlier release stored and is refused today may stay, and the rest
   t.not(validateUpdate(findKind(SERVICES)!, more, withIps(externalIPs)).length, 0, 'one more than are listed');
 });
 
-test('a Service that ends with a change of its ports gives back those that it had', async (t) => {
+test('a Service whose final update also changes its ports releases the node ports that it had', async (t) => {
   const f = await apiFixture();
   const wish = service('a', { type: 'NodePort', ports: [{ port: 80, nodePort: 30_100 }] });
   const made = (await f.run(
@@ -519,7 +520,7 @@ test('a Service that ends with a change of its ports gives back those that it ha
   }
 });
 
-test('lists page through one revision and end in 410 with a way on', async (t) => {
+test('a paginated list stays at one revision, and an expired token gets 410 with a token to continue', async (t) => {
   const f = await apiFixture();
   for (const name of ['a', 'b', 'c'])
     await f.run(f.admin.create(CONFIGMAPS, configMap(name, {}, { odd: String(name !== 'b') })));
@@ -573,7 +574,7 @@ test('lists page through one revision and end in 410 with a way on', async (t) =
   });
 });
 
-test('a page may end with any name that Kubernetes allows', async (t) => {
+test('list pagination works with any name that Kubernetes allows, including non-ASCII names', async (t) => {
   const f = await apiFixture();
   const ROLES: ResourceRef = { group: 'rbac.authorization.k8s.io', version: 'v1', resource: 'roles' };
   const names = ['a', 'größe', '角色', '🦊'];
@@ -599,7 +600,7 @@ function shape(event: WatchEvent | undefined): string {
     : `${event.type} ${event.object.metadata?.name}`;
 }
 
-test('watch: initial objects, selector transitions, bookmarks, timeout, 410', async (t) => {
+test('a watch sends initial objects, selector transitions and bookmarks, ends at its timeout, and reports 410 when expired', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CONFIGMAPS, configMap('a', {}, { on: 'yes' })));
   const watch = await f.run(
@@ -650,7 +651,7 @@ test('watch: initial objects, selector transitions, bookmarks, timeout, 410', as
   );
 });
 
-test('pods are bound once; batches are one proposal with a result each', async (t) => {
+test('a batch is one proposal with a result per write, and a Pod can be bound only once', async (t) => {
   const f = await apiFixture();
   const made = await f.run(f.admin.create(PODS, pod('p')));
   const before = f.replica.counts.proposed;
@@ -673,7 +674,7 @@ test('pods are bound once; batches are one proposal with a result each', async (
   t.regex(twice?.ok === false ? twice.error.message : '', /already assigned to node "n1"/);
 });
 
-test('an object that nobody can read is refused alone', async (t) => {
+test('an object that throws when it is read fails alone, without failing its batch', async (t) => {
   const f = await apiFixture();
   const odd = configMap('odd');
   Object.defineProperty(odd, 'data', {
@@ -690,7 +691,7 @@ test('an object that nobody can read is refused alone', async (t) => {
   );
 });
 
-test('a batch beyond what one entry holds becomes several', async (t) => {
+test('a batch that exceeds the limit of one log entry is split into several proposals', async (t) => {
   const f = await apiFixture();
   f.replica.limits.transactionsMax = 2;
   const before = f.replica.counts.proposed;
@@ -707,7 +708,7 @@ test('a batch beyond what one entry holds becomes several', async (t) => {
   t.is(f.replica.counts.proposed, before + 3);
 });
 
-test('admission gives pods their account, priority and tolerations', async (t) => {
+test('admission gives a Pod its default ServiceAccount, priority and tolerations', async (t) => {
   const f = await apiFixture();
   const made = await f.run(f.admin.create(PODS, pod('p')));
   t.is(made.spec?.serviceAccountName, 'default');
@@ -722,7 +723,7 @@ test('admission gives pods their account, priority and tolerations', async (t) =
   t.is(made.status?.phase, 'Pending');
 });
 
-test('writes fenced by a term end with it', async (t) => {
+test('a write fenced by a Raft term is rejected once that term is over', async (t) => {
   const f = await apiFixture();
   f.replica.setTerm(7);
   await f.run(f.admin.create(CONFIGMAPS, configMap('a'), { term: 7 }));
@@ -733,7 +734,7 @@ test('writes fenced by a term end with it', async (t) => {
   });
 });
 
-test('who may do what: fixed identities pass what they need, others are refused in Kubernetes words', async (t) => {
+test("built-in identities may do only what they need, and other users are denied with Kubernetes' messages", async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(PODS, pod('mine', 'n1')));
   await f.run(f.admin.create(PODS, pod('theirs', 'n2')));
@@ -773,7 +774,7 @@ test('who may do what: fixed identities pass what they need, others are refused 
   t.like(await refused(f, scheduler.create(CONFIGMAPS, configMap('a'))), { code: 403 });
 });
 
-test('design §4.4: a refusal rests on confirmed state, whatever the local state says', async (t) => {
+test('design §4.4: a request is rejected only on the basis of quorum-confirmed state, never of stale local state', async (t) => {
   const key = (name: string): string => `/registry/core/configmaps/default/${name}`;
   const cases: [string, (f: ApiFixture) => Promise<unknown>][] = [
     [
@@ -801,7 +802,7 @@ test('design §4.4: a refusal rests on confirmed state, whatever the local state
   }
 });
 
-test('a dry run and a write that changes nothing are confirmed, since nothing judges them at apply', async (t) => {
+test('a dry run and a no-op write confirm their state with the quorum, since they propose nothing', async (t) => {
   const f = await apiFixture();
   const made = await f.run(f.admin.create(CONFIGMAPS, configMap('a')));
   const { confirmed, proposed } = f.replica.counts;
@@ -810,7 +811,7 @@ test('a dry run and a write that changes nothing are confirmed, since nothing ju
   t.deepEqual(f.replica.counts, { confirmed: confirmed + 2, proposed });
 });
 
-test('deletecollection takes what the selector names, and only that', async (t) => {
+test('deletecollection deletes only the objects that match the selector', async (t) => {
   const f = await apiFixture();
   for (const name of ['a', 'b', 'c'])
     await f.run(f.admin.create(CONFIGMAPS, configMap(name, {}, { keep: String(name === 'b') })));
@@ -829,7 +830,7 @@ test('deletecollection takes what the selector names, and only that', async (t) 
   );
 });
 
-test('both Events are one object in two versions', async (t) => {
+test('a core Event and an events.k8s.io Event are the same object in two versions', async (t) => {
   const f = await apiFixture();
   const event = {
     apiVersion: 'v1',

@@ -1,4 +1,4 @@
-/** The Endpoints of a Service's name go with the Service. No controller runs here. */
+/** Tests that the Endpoints with a Service's name are deleted with the Service. No controller runs here. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { ENDPOINTS, SERVICES } from '#src/api/resources.ts';
@@ -29,7 +29,7 @@ test('hand-written Endpoints are deleted with their Service', async (t) => {
   t.deepEqual(await left(), ['other']);
 });
 
-test('they stay as long as a finalizer holds the Service', async (t) => {
+test("a Service's Endpoints remain as long as a finalizer holds the Service", async (t) => {
   const { run, admin, left } = await withBoth({ service: HELD });
   await run(admin.delete(SERVICES, 'db', place));
   t.deepEqual(await left(), ['db', 'other']);
@@ -37,7 +37,7 @@ test('they stay as long as a finalizer holds the Service', async (t) => {
   t.deepEqual(await left(), ['other']);
 });
 
-test('with a finalizer of their own they are marked, and go when it does', async (t) => {
+test('Endpoints with their own finalizer are marked as deleted with their Service, and removed with the finalizer', async (t) => {
   const { run, admin, left } = await withBoth({ endpoints: HELD });
   await run(admin.delete(SERVICES, 'db', place));
   t.deepEqual(await left(), ['db (deleted)', 'other']);

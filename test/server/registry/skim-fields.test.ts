@@ -1,4 +1,7 @@
-/** A field selector judged by stored bytes says what it says of the decoded object, and decodes nothing. */
+/**
+ * Tests that a field selector evaluated on stored bytes gives the same result as on the decoded object, without
+ * decoding.
+ */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { convertToStored } from '#src/api/convert.ts';
@@ -36,7 +39,7 @@ const fieldsOf = (kind: Kind): string[] => [
 ];
 
 for (const kind of KINDS.filter((one) => one.verbs.includes('list') && isStoredForm(one))) {
-  test(`${kind.apiVersion} ${kind.kind}: selecting by bytes is selecting by the decoded object`, (t) => {
+  test(`${kind.apiVersion} ${kind.kind}: a field selector on stored bytes matches the same objects as on decoded ones`, (t) => {
     const objects = fc.sample(arbitraryObject(kind.typeName), { numRuns: 12, seed: 11 });
     const meta = (object: Json): Json => ({ ...(object['metadata'] as Json | undefined), name: 'a', namespace: 'b' });
     const values = objects.map((object) =>
@@ -63,7 +66,7 @@ for (const kind of KINDS.filter((one) => one.verbs.includes('list') && isStoredF
   });
 }
 
-test('whatever else an object holds, several terms at once: as the decoded object', (t) => {
+test('a field selector with several terms gives the same result on stored bytes as on the decoded object, for any content', (t) => {
   const name = fc.constantFrom('a', 'b', 'status', 'phase', 'metadata');
   const leaf = fc.constantFrom<unknown>(
     'x',
@@ -135,7 +138,7 @@ for (const [fieldSelector, labelSelector, want] of [
   ['spec.nodeName=n1', 'app=web', true],
   ['spec.nodeName=n1', 'app=db', false],
 ] as const) {
-  test(`${fieldSelector} with labels "${labelSelector}" is answered without decoding`, (t) => {
+  test(`the field selector ${fieldSelector} with labels "${labelSelector}" is evaluated without decoding`, (t) => {
     const raw = rawOf(PODS, stored(pod('n1', { app: 'web' })));
     const selection = selectionOf(PODS, { fieldSelector, labelSelector });
     const decode = (): never => {
@@ -145,14 +148,14 @@ for (const [fieldSelector, labelSelector, want] of [
   });
 }
 
-test('the text of a member within a string, or deeper, is no match', (t) => {
+test("fieldSkimmer does not match a field's text inside a string or at a deeper level", (t) => {
   const skim = fieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'));
   t.false(skim(stored(pod('n2'))));
   const deeper = { ...pod('n2'), status: { nodeName: 'n1', spec: { nodeName: 'n1' } } } as KubeObject;
   t.false(skim(stored(deeper)));
 });
 
-test('bytes that are not as we write them are decoded', (t) => {
+test('fieldSkimmer gives up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"spec": {"nodeName": "n1"} , "status":{"nodeName":"n1"}}');
   const value: Value = { bytes, revisionAt: 0, revisionLength: 1, modRevision: 7, createRevision: 7 };
   t.is(fieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);

@@ -1,4 +1,4 @@
-/** The quota of the whole store: what a full one refuses, and what goes on. */
+/** Tests of the store's size quota: which writes a full store rejects, and which it still accepts. */
 import test from 'ava';
 import type { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -40,7 +40,7 @@ async function limited() {
   return { ...f, limit, controller, untilRefused, fill };
 }
 
-test('a full store refuses a new object with its size, the quota and the remedy, and takes it after a deletion', async (t) => {
+test('a full store rejects a new object with its size, the quota and a remedy, and accepts it after a deletion', async (t) => {
   const { run, admin, replica, fill } = await limited();
   await fill();
   t.true(replica.store.storedBytes <= QUOTA_BYTES + 100 && replica.store.storedBytes > QUOTA_BYTES - 1000);
@@ -50,14 +50,14 @@ test('a full store refuses a new object with its size, the quota and the remedy,
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000))));
 });
 
-test('writes under way count, so a burst does not pass the quota', async (t) => {
+test('writes in flight count against the store quota, so a burst cannot exceed it', async (t) => {
   const { run, admin, replica } = await limited();
   const writes = Array.from({ length: 60 }, (_, at) => admin.create(CONFIG_MAPS, mapOf(`m${at}`, 20_000)));
   await run(Promise.allSettled(writes));
   t.true(replica.store.storedBytes <= QUOTA_BYTES && replica.store.storedBytes > QUOTA_BYTES / 2);
 });
 
-test('a batch in a full store has a result for each write: only those that grow it are refused', async (t) => {
+test('a batch in a full store has a result for each write, and only the writes that grow the store are rejected', async (t) => {
   const { run, admin, fill } = await limited();
   await fill();
   const create = (name: string) => ({ verb: 'create' as const, resource: CONFIG_MAPS, object: mapOf(name, 9000) });
@@ -69,7 +69,7 @@ test('a batch in a full store has a result for each write: only those that grow 
   );
 });
 
-test('a server that is behind does not refuse a write for which a deletion has made room', async (t) => {
+test('a lagging server does not reject a write for which a deletion has freed space', async (t) => {
   const { run, admin, replica, fill } = await limited();
   await fill();
   replica.lag();
@@ -77,7 +77,7 @@ test('a server that is behind does not refuse a write for which a deletion has m
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('more', 10_000))));
 });
 
-test('each class of small writes goes on after the one before has used up its part of the reserve', async (t) => {
+test("each class of small writes still succeeds after the previous class has used up its part of the store's reserve", async (t) => {
   const { run, admin, controller, replica, fill, untilRefused } = await limited();
   await run(admin.create(LEASES, { metadata: { name: 'lock', ...HERE }, spec: { holderIdentity: 'a' } } as KubeObject));
   await run(admin.create(CONFIG_MAPS, mapOf('held', 1, { finalizers: ['example.com/hold'] })));
@@ -102,7 +102,7 @@ test('each class of small writes goes on after the one before has used up its pa
   await t.throwsAsync(run(admin.get(CONFIG_MAPS, 'held', HERE)), { code: 'API_NotFound' });
 });
 
-test('the reserve is not for ServiceAccounts, restores or large writes of controllers', async (t) => {
+test("the store's reserve is not available to ServiceAccounts, restores or large controller writes", async (t) => {
   const { run, registry, controller, fill } = await limited();
   await fill();
   const account = registry.clientFor({ user: 'system:serviceaccount:default:app', groups: ['system:masters'] });
@@ -112,7 +112,7 @@ test('the reserve is not for ServiceAccounts, restores or large writes of contro
   await t.notThrowsAsync(run(controller.create(CONFIG_MAPS, mapOf('a', 2000))));
 });
 
-test('a state far above a new quota has its reserve above its own size', async (t) => {
+test('a store that is far above a newly lowered quota has its reserve on top of its current size', async (t) => {
   const { run, world, admin, controller, replica, limit, fill } = await limited();
   await fill();
   Object.assign(limit, { quotaBytes: QUOTA_BYTES / 4, reserveFromBytes: replica.store.storedBytes });
@@ -121,7 +121,7 @@ test('a state far above a new quota has its reserve above its own size', async (
   await t.throwsAsync(run(admin.create(PODS, podOf('new'))), REFUSED);
 });
 
-test('a flood of Events ends at the warning level, and leaves room for other objects', async (t) => {
+test("a flood of Events is rejected at the store's warning level, leaving space for other objects", async (t) => {
   const { run, admin, untilRefused } = await limited();
   const involvedObject = { kind: 'Pod', name: 'a', ...HERE };
   await untilRefused((name) =>
@@ -130,7 +130,7 @@ test('a flood of Events ends at the warning level, and leaves room for other obj
   await t.notThrowsAsync(run(admin.create(CONFIG_MAPS, mapOf('app', 100_000))));
 });
 
-test('the largest share is that of one kind in one namespace', async (t) => {
+test('largestShare finds the kind and namespace that use the most store space', async (t) => {
   const { run, admin, replica, clock } = await limited();
   await run(admin.create(CONFIG_MAPS, mapOf('a', 30_000)));
   for (const name of ['a', 'b'])

@@ -1,4 +1,4 @@
-/** What the system itself writes into objects of some kinds. */
+/** Tests of the fields that the API server itself writes into objects of certain kinds. */
 import test from 'ava';
 import type { Kind } from '#src/api/kinds.ts';
 import type { NamedObject } from '#src/server/registry/raw.ts';
@@ -30,7 +30,7 @@ const template = {
   spec: { restartPolicy: 'Never', containers: [{ name: 'c', image: 'i' }] },
 };
 
-test('a Job finds its Pods by its uid, unless it says how', (t) => {
+test('a Job gets a selector and Pod labels from its uid, unless it has a manual selector', (t) => {
   const job = kindNamed('batch/v1', 'Job');
   const labels = {
     app: 'x',
@@ -50,7 +50,7 @@ test('a Job finds its Pods by its uid, unless it says how', (t) => {
   t.deepEqual(manual.spec.selector, selector);
 });
 
-test('statuses begin as Kubernetes writes them, whatever was sent', (t) => {
+test("a new object's status is initialized as in Kubernetes, whatever status was sent", (t) => {
   const cases: [string, string, Json, Json][] = [
     ['apps/v1', 'StatefulSet', { replicas: 7, currentRevision: 'x' }, { replicas: 0, availableReplicas: 0 }],
     ['batch/v1', 'Job', { active: 3 }, {}],
@@ -83,7 +83,7 @@ test('statuses begin as Kubernetes writes them, whatever was sent', (t) => {
   t.deepEqual(plain(object), { metadata: { name: 'x' } });
 });
 
-test('a Pod begins Pending, with its quality of service, and says when nobody may place it', (t) => {
+test('a new Pod is Pending with its QoS class, and a gated Pod gets a condition that says so', (t) => {
   const pod = kindNamed('v1', 'Pod');
   const containers = [{ name: 'c', image: 'i', resources: { limits: { cpu: '1', memory: '1Gi' } } }];
   const sent = { status: { phase: 'Running' } };
@@ -101,7 +101,7 @@ test('a Pod begins Pending, with its quality of service, and says when nobody ma
   ]);
 });
 
-test('a DaemonSet counts the changes of its template', (t) => {
+test("a DaemonSet's template generation annotation increases only when its template changes", (t) => {
   const daemonSet = kindNamed('apps/v1', 'DaemonSet');
   const key = 'deprecated.daemonset.template.generation';
   const spec = { selector: { matchLabels: { app: 'x' } }, template };
@@ -113,7 +113,7 @@ test('a DaemonSet counts the changes of its template', (t) => {
   t.like(updated(daemonSet, { spec: changed }, before), { metadata: { annotations: { [key]: '2' } } });
 });
 
-test("the time of a volume's phase is noted when it changes", (t) => {
+test("a PersistentVolume's lastPhaseTransitionTime is updated when its phase changes", (t) => {
   const volume = kindNamed('v1', 'PersistentVolume');
   const before = { status: { phase: 'Pending', lastPhaseTransitionTime: '2026-11-23T09:00:00Z' } };
   const bound = { status: { ...before.status, phase: 'Bound' } };
@@ -121,7 +121,7 @@ test("the time of a volume's phase is noted when it changes", (t) => {
   t.like(updated(volume, before, before, 'status'), before);
 });
 
-test('dataSource and dataSourceRef of a claim say the same', (t) => {
+test("a claim's dataSource and dataSourceRef are kept in sync, except for a source in another namespace", (t) => {
   const claim = kindNamed('v1', 'PersistentVolumeClaim');
   const source = { kind: 'PersistentVolumeClaim', name: 'other' };
   t.like(created(claim, { spec: { dataSource: source } }), { spec: { dataSourceRef: source } });
@@ -130,7 +130,7 @@ test('dataSource and dataSourceRef of a claim say the same', (t) => {
   t.is(elsewhere.spec['dataSource'], undefined);
 });
 
-test('what drivers said of the devices of a claim goes with the devices', (t) => {
+test("a ResourceClaim's device status is dropped for devices that are no longer allocated", (t) => {
   const claim = kindNamed('resource.k8s.io/v1', 'ResourceClaim');
   const device = (name: string): Json => ({ driver: 'd.io', pool: 'n1', device: name });
   const allocation = (...names: string[]): Json => ({

@@ -1,4 +1,4 @@
-/** Rules that an earlier release did not have lock nobody out. */
+/** Tests that validation rules that an earlier release did not have do not make stored objects unusable. */
 import test from 'ava';
 import { KINDS } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -9,10 +9,10 @@ import { core, DEPLOYMENTS, object, pod, PODS } from './admission/support.ts';
 
 const place = { namespace: 'default' };
 const labels = { app: 'web' };
-/** As whom a backup is restored. */
+/** The identity that restores a backup. */
 const RESTORER = { user: 'system:apiserver', groups: ['system:masters'] };
 
-test('a workload that is refused today is restored, gets its Pods, and can be scaled and deleted', async (t) => {
+test('a Deployment that is invalid today can be restored, gets its Pods, and can be scaled and deleted', async (t) => {
   const { admin, registry, run, pass, controllers } = await controlPlane();
   controllers.start(1);
   const { spec } = pod('p', {}, { lifecycle: { preStop: { sleep: { seconds: 60 } } } });
@@ -36,7 +36,7 @@ test('a workload that is refused today is restored, gets its Pods, and can be sc
   await run(admin.delete(DEPLOYMENTS, 'web', place));
 });
 
-test('a stored Pod with a nonsensical address keeps no other Pod out of its Service', async (t) => {
+test('a stored Pod with an invalid IP address does not keep other Pods out of its Service', async (t) => {
   const { admin, registry, run, pass, controllers } = await controlPlane();
   controllers.start(1);
   await run(
@@ -128,7 +128,7 @@ for (const [kindName, refusal, fields] of [
     { spec: { schedule: '@daily', timeZone: 'europe/berlin', jobTemplate: { spec: { template: { spec: never } } } } },
   ],
 ] as const)
-  test(`a ${kindName} that is refused today (${refusal.source}) is restored, changed and deleted`, async (t) => {
+  test(`a ${kindName} that is invalid today (${refusal.source}) can be restored, changed and deleted`, async (t) => {
     const { admin, registry, run } = await apiFixture();
     const kind = KINDS.find((one) => one.kind === kindName)!;
     const where = kind.namespaced ? place : {};

@@ -1,4 +1,4 @@
-/** Tokens of ServiceAccounts: what is in them, for whom, and when they are believed no more. */
+/** Tests of ServiceAccount tokens: their claims, their audiences, and when they stop being valid. */
 import test from 'ava';
 import { createAccountKeys } from '#src/cluster/account-keys.ts';
 import { hex } from '#src/cluster/join.ts';
@@ -46,7 +46,7 @@ const podOf = async (f: ApiFixture, name = 'p', spec: Record<string, unknown> = 
 const node = (f: ApiFixture, name: string) =>
   f.registry.clientFor({ user: `system:node:${name}`, groups: ['system:nodes', 'system:authenticated'] });
 
-test('a token says who it is for, by whom, and until when', async (t) => {
+test('a ServiceAccount token has the expected subject, issuer, audience and expiry', async (t) => {
   const f = await bench();
   const answer = await ask(f);
   t.like(answer, { kind: 'TokenRequest', apiVersion: 'authentication.k8s.io/v1' });
@@ -65,7 +65,7 @@ test('a token says who it is for, by whom, and until when', async (t) => {
   t.notDeepEqual(decodeJwt(await tokenOf(f))?.claims['jti'], claims?.['jti']);
 });
 
-test('its bearer is the ServiceAccount, in its groups, with what it is bound to', async (t) => {
+test('a token authenticates as its ServiceAccount, with its groups and its bound object in the extra fields', async (t) => {
   const f = await bench();
   const made = await podOf(f);
   const judged = await judge(f, await tokenOf(f, bound('Pod', made)));
@@ -109,7 +109,7 @@ const REFUSED: [string, TokenRequest, number, RegExp][] = [
   ['a Pod that is not there', asked(bound('Pod', object('v1', '', 'p'))), 404, /^pods "p" not found$/],
 ];
 for (const [title, request, code, message] of REFUSED) {
-  test(`a request for a token is refused with ${title}`, async (t) => {
+  test(`a TokenRequest with ${title} is rejected`, async (t) => {
     const f = await bench();
     const refused = await refusal(f, f.admin.requestToken(BUILDER, request));
     t.is(refused.code, code);
@@ -117,7 +117,7 @@ for (const [title, request, code, message] of REFUSED) {
   });
 }
 
-test('a token is bound only to what has the uid, and to Pods of its own account', async (t) => {
+test('a token is bound only to an object with the given uid, and only to a Pod of its own ServiceAccount', async (t) => {
   const f = await bench();
   const made = await podOf(f);
   const other = { ...made, metadata: { ...made.metadata, uid: 'other' } };
@@ -135,7 +135,7 @@ test('a token is bound only to what has the uid, and to Pods of its own account'
   t.like(await refusal(f, f.admin.requestToken({ ...BUILDER, name: 'nobody' }, asked())), { code: 404 });
 });
 
-test('a token is nothing once its account, Pod, Secret or Node is gone, or is another of that name', async (t) => {
+test('a token is invalid once its ServiceAccount, Pod, Secret or Node is deleted or recreated', async (t) => {
   const f = await bench();
   const made = await podOf(f);
   const secret = await f.run(f.admin.create(core('secrets'), object('v1', 'Secret', 's')));
@@ -161,7 +161,7 @@ test('a token is nothing once its account, Pod, Secret or Node is gone, or is an
   );
 });
 
-test('a token ends, a minute late for clocks that differ', async (t) => {
+test('a token expires one minute late, to allow for clock skew', async (t) => {
   const f = await bench();
   const token = await tokenOf(f, { expirationSeconds: 600 });
   await runFor(f.world, 650_000);
@@ -170,7 +170,7 @@ test('a token ends, a minute late for clocks that differ', async (t) => {
   t.is(await why(f, token), '[invalid bearer token, service account token has expired]');
 });
 
-test('the token of a Pod lives on for a year, and says when it should have been renewed', async (t) => {
+test("a Pod's token for the API is extended to a year, with warnafter at the requested expiry", async (t) => {
   const f = await bench();
   const made = await podOf(f);
   const claims = async (spec: TokenRequest['spec']) => decodeJwt(await tokenOf(f, spec))?.claims ?? {};
@@ -183,7 +183,7 @@ test('the token of a Pod lives on for a year, and says when it should have been 
   t.is((await claims(elsewhere))['exp'], now + 3607, 'not for the API');
 });
 
-test('a token for others says nothing here, and a review may ask for them', async (t) => {
+test('a token for other audiences is invalid for the API, but a review may ask for those audiences', async (t) => {
   const f = await bench();
   const token = await tokenOf(f, { audiences: ['vault', 'mail'] });
   t.is(
@@ -193,7 +193,7 @@ test('a token for others says nothing here, and a review may ask for them', asyn
   t.like(await judge(f, token, ['mail', 'more']), { ok: true, audiences: ['mail'] });
 });
 
-test('what another key signed, or what was changed, is no token of ours', async (t) => {
+test('a token that another key signed, or whose claims were changed, is invalid', async (t) => {
   const f = await bench();
   const strange = await apiFixture({ tokens: await tokenKeys(2) });
   await strange.run(strange.admin.create(ACCOUNTS, object('v1', 'ServiceAccount', 'builder')));
@@ -217,7 +217,7 @@ test('what another key signed, or what was changed, is no token of ours', async 
   t.is(await why(f, token), 'believed');
 });
 
-test('what the local state does not know yet is asked of a quorum before it is refused', async (t) => {
+test('a token that a lagging node cannot validate is checked against confirmed state before it is rejected', async (t) => {
   const f = await bench();
   f.replica.lag();
   await f.run(f.admin.create(ACCOUNTS, object('v1', 'ServiceAccount', 'late')));
@@ -226,7 +226,7 @@ test('what the local state does not know yet is asked of a quorum before it is r
   t.is(await why(f, status?.token ?? ''), 'believed');
 });
 
-test('verified tokens are remembered up to a bound', async (t) => {
+test('the cache of verified tokens is bounded', async (t) => {
   let verified = 0;
   const keys = await tokenKeys();
   const counting = {
@@ -245,7 +245,7 @@ test('verified tokens are remembered up to a bound', async (t) => {
   t.is(verified, VERIFIED_TOKENS_MAX + 2, 'the first was forgotten');
 });
 
-test('a node asks for tokens of its own Pods only, for the audiences that they name', async (t) => {
+test('a node can request tokens only for its own Pods, and only for the audiences that they name', async (t) => {
   const f = await bench();
   const volumes = [{ name: 'v', projected: { sources: [{ serviceAccountToken: { audience: 'vault', path: 'x' } }] } }];
   const made = await podOf(f, 'p', { volumes });
@@ -269,7 +269,7 @@ test('a node asks for tokens of its own Pods only, for the audiences that they n
   }
 });
 
-test('a Pod is given a token in every container that has nothing of its own there', async (t) => {
+test('the ServiceAccount token is mounted in every container that has no mount of its own at that path', async (t) => {
   const f = await bench();
   const own = {
     name: 'own',
@@ -311,7 +311,7 @@ const MOUNTS: [string, boolean | undefined, boolean | undefined, boolean][] = [
   ['the Pod says no over its account', true, false, false],
 ];
 for (const [title, ofAccount, ofPod, want] of MOUNTS) {
-  test(`a Pod ${want ? 'has' : 'has not'} a token when ${title}`, async (t) => {
+  test(`a Pod ${want ? 'has' : 'has not'} a token volume when ${title}`, async (t) => {
     const f = await bench();
     const account = object('v1', 'ServiceAccount', 'quiet', { automountServiceAccountToken: ofAccount });
     await f.run(f.admin.create(ACCOUNTS, account));
@@ -320,7 +320,7 @@ for (const [title, ofAccount, ofPod, want] of MOUNTS) {
   });
 }
 
-test('the audit log is told which token was issued', async (t) => {
+test('the audit annotations record the id of an issued token', async (t) => {
   const f = await bench();
   const annotations: Record<string, string> = {};
   const verbs = f.registry.verbsFor(ADMIN, annotations);
@@ -331,7 +331,7 @@ test('the audit log is told which token was issued', async (t) => {
   t.deepEqual(annotations, { 'authentication.kubernetes.io/issued-credential-id': `JTI=${String(jti)}` });
 });
 
-test('after the key was replaced its tokens are good until their end, or until nobody trusts it any more', async (t) => {
+test('after a signing key rotation, old tokens stay valid until they expire or the old key is retired', async (t) => {
   const crypto = createSimCrypto({ clock: createWorld().clock(), prng: createPrng(5) });
   const seal = async (trust: Trust): Promise<string> => hex(await sealTrust(crypto, new Uint8Array(32), trust));
   const first = await createTrust(crypto);
@@ -357,7 +357,7 @@ test('after the key was replaced its tokens are good until their end, or until n
   t.deepEqual([await why(f, old), await why(f, fresh)], ['invalid bearer token', 'believed'], 'also one seen before');
 });
 
-test('keys are shown as a JSON Web Key set', async (t) => {
+test('jsonWebKeys publishes the signing key as a JSON Web Key Set', async (t) => {
   const keys = await tokenKeys();
   const { keyId: kid, x, y } = keys.publicKey;
   t.deepEqual(jsonWebKeys(keys), { keys: [{ use: 'sig', kty: 'EC', kid, crv: 'P-256', alg: 'ES256', x, y }] });

@@ -2,7 +2,7 @@ import test from 'ava';
 import { Waits } from '#src/server/registry/waits.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-test('of waits at the same time the time counts once, and nothing between them', async (t) => {
+test('Waits counts overlapping waits once and does not count the time between waits', async (t) => {
   const { clock, move } = byHand();
   const waits = new Waits(clock);
   const [first, second, third] = [1, 2, 3].map(() => Promise.withResolvers<void>());

@@ -1,4 +1,7 @@
-/** What informers rest on: list, then watch from its revision, is the same as listing again. */
+/**
+ * Property tests of what informers rely on: a list followed by a watch from its revision gives the same state as
+ * listing again.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -45,7 +48,7 @@ function index(objects: KubeObject[]): Record<string, KubeObject> {
   );
 }
 
-/** Apply events until the watch ends; types must fit what was known. */
+/** Applies watch events until the watch ends, checking that each event type fits the known state. */
 async function replay(known: Record<string, KubeObject>, watch: ObjectWatch): Promise<KubeObject[]> {
   const state = new Map(Object.entries(known));
   for (;;) {
@@ -60,7 +63,7 @@ async function replay(known: Record<string, KubeObject>, watch: ObjectWatch): Pr
   }
 }
 
-test('a watch from the revision of a list leads to what a later list shows, for every selection', async (t) => {
+test('a list plus a watch from its revision equals a later list, for every selector', async (t) => {
   await fc.assert(
     fc.asyncProperty(fc.array(op, { maxLength: 8 }), fc.array(op, { maxLength: 12 }), async (before, after) => {
       const f = objectsFixture();
@@ -81,7 +84,7 @@ test('a watch from the revision of a list leads to what a later list shows, for 
         ),
       );
       for (const one of after) await f.run(perform(f, one));
-      // Together: the end of one watch is the end of all, and a reader that comes later finds nothing.
+      // Read all watches concurrently. They all time out together, so a watch that is read later would yield nothing.
       const replayed = await f.run(Promise.all(started.map(async ({ known, watch }) => await replay(known, watch))));
       for (const [at, { selection }] of started.entries()) {
         const now = await f.run(f.admin.list(CONFIGMAPS, selection));
@@ -92,7 +95,7 @@ test('a watch from the revision of a list leads to what a later list shows, for 
   );
 });
 
-test('pages of any size, read while others write, are the list at their first revision', async (t) => {
+test('pages of any size, read during concurrent writes, add up to the list at their first revision', async (t) => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(op, { maxLength: 10 }),

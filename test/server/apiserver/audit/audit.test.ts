@@ -43,7 +43,7 @@ const decisions: [line: string, user: string, group: string, level: AuditLevel][
 ];
 
 for (const [line, user, group, level] of decisions) {
-  test(`policy: ${line} by ${user} ${group} is ${level}`, (t) => {
+  test(`the audit policy gives ${line} by ${user} ${group} the level ${level}`, (t) => {
     const [method = '', url = ''] = line.split(' ');
     const info = requestInfoOf({ method, url }, parseTarget(url));
     t.is(decide(parseAuditPolicy(POLICY), { user, groups: [group] }, info).level, level);
@@ -66,7 +66,7 @@ const mistakes: [why: string, policy: unknown, message: RegExp][] = [
 ];
 
 for (const [why, policy, message] of mistakes) {
-  test(`a policy with ${why} is refused by name`, (t) => {
+  test(`an audit policy with ${why} is rejected with an error that names the field`, (t) => {
     t.throws(() => parseAuditPolicy(policy), { code: 'AUDIT_POLICY', message });
   });
 }
@@ -97,7 +97,7 @@ async function audited(policy: object): Promise<{ f: ServerFixture; events: Audi
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
-test('events carry who, what, the bodies their level allows, and the outcome', async (t) => {
+test('an audit event has the user, the request, the outcome, and the bodies that its level allows', async (t) => {
   const { f, events } = await audited(POLICY);
   const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'a' }, data: { k: 'v' } };
   const answer = await f.ask({ method: 'POST', url: `${MAPS}?dryRun=All`, body });
@@ -136,7 +136,7 @@ test('events carry who, what, the bodies their level allows, and the outcome', a
   t.regex(events.at(-1)?.annotations?.['kontiki.audit/request-body'] ?? '', /^left out: \d+ bytes/);
 });
 
-test('Secrets and tokens are in no record, also when the policy asks for all bodies', async (t) => {
+test('audit events never contain Secrets or tokens, even when the policy asks for all bodies', async (t) => {
   const { f, events } = await audited({ ...POLICY, rules: [{ level: 'RequestResponse' }] });
   const SECRETS = '/api/v1/namespaces/default/secrets';
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 's' }, stringData: { password: 'hunter2' } };
@@ -149,7 +149,7 @@ test('Secrets and tokens are in no record, also when the policy asks for all bod
   t.notRegex(JSON.stringify(events), /hunter2|aHVudGVyMg/);
 });
 
-test('who is refused for his name is recorded, and who stands in for another under both names', async (t) => {
+test('a rejected anonymous request is audited, and an impersonated request is audited with both users', async (t) => {
   const { f, events } = await audited({ ...POLICY, rules: [{ level: 'Metadata' }] });
   await f.ask({ url: '/apis', client: false });
   t.like(events.at(-1), { user: { username: 'system:anonymous' }, responseStatus: { code: 403 } });
@@ -163,7 +163,7 @@ test('who is refused for his name is recorded, and who stands in for another und
   t.like(events.at(-1), { responseStatus: { code: 403, reason: 'Forbidden' } });
 });
 
-test('what a policy notes, and what it would have refused, is in the record', async (t) => {
+test("audit events include an admission policy's audit annotations and its Audit validation failures", async (t) => {
   const { f, events } = await audited({ ...POLICY, omitStages: ['RequestReceived'], rules: [{ level: 'Metadata' }] });
   const root = '/apis/admissionregistration.k8s.io/v1';
   const head = (kind: string) => ({ apiVersion: 'admissionregistration.k8s.io/v1', kind, metadata: { name: 'p' } });
@@ -188,7 +188,7 @@ test('what a policy notes, and what it would have refused, is in the record', as
   t.deepEqual(told, [{ message: 'hm', policy: 'p', binding: 'p', expressionIndex: 0, validationActions: ['Audit'] }]);
 });
 
-test('stages: received at once, started for watches, complete at their end', async (t) => {
+test('a watch is audited at RequestReceived, ResponseStarted and, when it ends, ResponseComplete', async (t) => {
   const { f, events } = await audited({ ...POLICY, omitStages: [], rules: [{ level: 'Metadata' }] });
   const watch = f.open({ url: `${MAPS}?watch=1` });
   await f.run(watch.progress());
@@ -208,7 +208,7 @@ test('stages: received at once, started for watches, complete at their end', asy
   );
 });
 
-test('the log file is rotated by size and age; a full disk costs records, never requests', async (t) => {
+test('the audit log is rotated by size and age, and a full disk drops events instead of failing requests', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const disk = createSimDisk({ clock, prng: createPrng(1) });
@@ -233,7 +233,7 @@ test('the log file is rotated by size and age; a full disk costs records, never 
   t.false(log.write(line));
 });
 
-test('closed audit logs stay while the clock is ahead by more than their age limit', async (t) => {
+test('rotated audit logs are not deleted when the clock jumps ahead by more than their maximum age', async (t) => {
   const world = createWorld();
   const clock = world.clock();
   const disk = createSimDisk({ clock, prng: createPrng(1) });

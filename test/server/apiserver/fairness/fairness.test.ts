@@ -48,7 +48,7 @@ function lab(seats: number): Lab {
   return { world, clock, metrics, fairness: createFairness({ clock, metrics, seats }) };
 }
 
-/** As a watch would give it. */
+/** Builds an object as a watch would deliver it. */
 const made = (kind: string, name: string, spec: object): KubeObject =>
   ({
     apiVersion: 'flowcontrol.apiserver.k8s.io/v1',
@@ -100,12 +100,12 @@ const classified: [string, Identity, string, string][] = [
 ];
 
 for (const [who, identity, line, schema] of classified) {
-  test(`suggested FlowSchemas: ${who} is ${schema}`, (t) => {
+  test(`the suggested FlowSchemas classify ${who} as ${schema}`, (t) => {
     t.is(classify(inOrder(SUGGESTED.flowSchemas), identity, info(line))?.schema.name ?? 'none', schema);
   });
 }
 
-test('shuffle sharding deals each flow different queues, the same each time, and few flows share all', (t) => {
+test('shuffle sharding gives each flow a stable set of distinct queues, and flows rarely share all of them', (t) => {
   const hands = Array.from({ length: 200 }, (_, i) => hand(`global-default\nuser-${i}`, 128, 6));
   for (const cards of hands) {
     t.is(new Set(cards).size, 6);
@@ -121,7 +121,7 @@ test('shuffle sharding deals each flow different queues, the same each time, and
   );
 });
 
-/** A client that keeps `width` requests under way, each of 100 ms, and counts those served and refused. */
+/** Starts a client that keeps `width` requests of 100 ms in flight, and counts those served and rejected. */
 function client(at: Lab, user: string, width: number): { served: number; refused: number; waits: number[] } {
   const count = { served: 0, refused: 0, waits: [] as number[] };
   const one = async (): Promise<void> => {
@@ -146,7 +146,7 @@ function client(at: Lab, user: string, width: number): { served: number; refused
   return count;
 }
 
-test('a user who floods waits for himself: another is served as if he were alone', async (t) => {
+test("with fair queuing, a flood from one user does not delay another user's requests", async (t) => {
   const at = lab(100);
   const flood = client(at, 'mallory', 2_000);
   await runFor(at.world, 1_000);
@@ -154,13 +154,13 @@ test('a user who floods waits for himself: another is served as if he were alone
   await runFor(at.world, 5_000);
   t.true(flood.served > 100, `the flood is served too: ${flood.served}`);
   t.true(flood.refused > 0, 'and bounded: what its queues do not hold is refused');
-  // Alone, two at a time of 100 ms each are 100 in 5 s; a seat comes free after at most 100 ms.
+  // Alone, two concurrent requests of 100 ms give 100 requests in 5 s. Under the flood, a seat frees up within 100 ms.
   t.true(quiet.served >= 45, `${quiet.served} of 100`);
   t.is(quiet.refused, 0);
   t.true(Math.max(...quiet.waits) <= 300, `the longest wait was ${Math.max(...quiet.waits)} ms`);
 });
 
-test('without fairness the same flood would starve: in one queue the quiet user waits behind all of it', async (t) => {
+test('with a single queue instead of fair queuing, a flood starves the other user', async (t) => {
   const at = lab(100);
   const one: FlowConfiguration = {
     priorityLevels: [
@@ -186,7 +186,7 @@ test('without fairness the same flood would starve: in one queue the quiet user 
   t.true(quiet.served < 20, `${quiet.served}`);
 });
 
-test('seats: what a level never lends is its own; idle ones are lent; their sum is kept', async (t) => {
+test('a priority level keeps its unlendable seats and lends idle ones, within the total number of seats', async (t) => {
   const at = lab(60);
   const seats = async (user: string, count: number, ...groups: string[]): Promise<Seat[]> => {
     const got: Seat[] = [];
@@ -215,7 +215,7 @@ test('seats: what a level never lends is its own; idle ones are lent; their sum 
   t.true((level('global-default')?.executing ?? 0) > 0, 'who waited is served');
 });
 
-test('a wait has an end: 429 with Retry-After; catch-all refuses at once; administrators have their own bound', async (t) => {
+test('a queued request times out with 429, catch-all rejects at once when full, and administrators have their own limit', async (t) => {
   const at = lab(10);
   const held: Promise<Seat>[] = [];
   for (let i = 0; i < 40; i += 1) held.push(at.fairness.admit(person('eve'), LIST));
@@ -237,7 +237,7 @@ test('a wait has an end: 429 with Retry-After; catch-all refuses at once; admini
   t.is(probe.schema, 'probes', 'health checks pass whatever else happens');
 });
 
-test('objects replace the built-in configuration; the mandatory ones stay', async (t) => {
+test('configured priority levels replace the suggested ones, and the mandatory ones remain', async (t) => {
   const at = lab(600);
   at.fairness.configure({
     priorityLevels: [{ name: 'exempt', uid: 'u-exempt', limited: { nominalConcurrencyShares: 0, lendablePercent: 0 } }],
@@ -256,7 +256,7 @@ test('objects replace the built-in configuration; the mandatory ones stay', asyn
   t.is((await at.fairness.admit(person('eve'), LIST)).level, 'catch-all');
 });
 
-test('objects of the API become the configuration: what they say is what holds', async (t) => {
+test('FlowSchema and PriorityLevelConfiguration objects determine classification, seats and queue limits', async (t) => {
   const everything = { verbs: ['*'], apiGroups: ['*'], resources: ['*'], clusterScope: true, namespaces: ['*'] };
   const level = made('PriorityLevelConfiguration', 'batch', {
     type: 'Limited',
@@ -308,7 +308,7 @@ test('objects of the API become the configuration: what they say is what holds',
   t.true(names.includes('batch') && names.includes('workload-low'));
 });
 
-test('a stored FlowSchema that lacks fields covers nothing by them, and no request fails for it', async (t) => {
+test('a stored FlowSchema with missing or malformed fields matches nothing and fails no request', async (t) => {
   const requests = [LIST, info('GET /metrics'), info('PUT /api/v1/nodes/a/status'), info('POST /api/v1/namespaces')];
   const anyone = [{ kind: 'Group', group: { name: '*' } }];
   const rules = [
@@ -332,7 +332,7 @@ test('a stored FlowSchema that lacks fields covers nothing by them, and no reque
   }
 });
 
-test('whatever a stored FlowSchema or level holds, requests of administrators are admitted', async (t) => {
+test("administrators' requests are admitted whatever a stored FlowSchema or priority level contains", async (t) => {
   const anything = fc.anything({ maxDepth: 4, withNullPrototype: true });
   const level = fc.record({
     type: fc.constantFrom('Limited', 'Exempt', 7),
@@ -396,7 +396,7 @@ for (const [line, stored, want] of [
   ['GET /api/v1/pods?watch=true&resourceVersion=7&sendInitialEvents=true', 250, 3],
   ['GET /api/v1/pods?watch=true&sendInitialEvents=false', 100_000, 1],
 ] as const) {
-  test(`${line} of ${stored ?? 'an unknown number of'} objects takes ${want} seats`, (t) => {
+  test(`the request ${line} with ${stored ?? 'an unknown number of'} stored objects takes ${want} seats`, (t) => {
     const { query } = parseTarget(line.split(' ')[1] ?? '');
     t.is(
       widthOf(info(line), query, () => stored),
@@ -406,7 +406,7 @@ for (const [line, stored, want] of [
   });
 }
 
-test('who asks for wide requests is served as much work as others, not as many requests', async (t) => {
+test('fair queuing gives a user with wide requests the same amount of work as others, not the same number of requests', async (t) => {
   const at = lab(600);
   const count = { wide: 0, narrow: 0 };
   const keep = (user: 'wide' | 'narrow', width: number): void => {
@@ -420,7 +420,7 @@ test('who asks for wide requests is served as much work as others, not as many r
         });
       });
   };
-  // No level lends: 49 seats, of which one request may take 8.
+  // Without lending, the level has 49 seats, of which one request may take 8.
   const [level] = SUGGESTED.priorityLevels.filter(({ name }) => name === 'global-default');
   const limited = { ...level?.limited, nominalConcurrencyShares: 20, lendablePercent: 0, borrowingLimitPercent: 0 };
   at.fairness.configure({
@@ -439,7 +439,7 @@ test('who asks for wide requests is served as much work as others, not as many r
   t.true(Math.max(work.wide, work.narrow) / Math.min(work.wide, work.narrow) < 1.5, JSON.stringify(work));
 });
 
-test('a wide request takes its seats, at most 15 % of its level, and gives them back', async (t) => {
+test("a wide request takes at most 15 % of its priority level's seats, and releases them", async (t) => {
   const at = lab(600);
   const level = () => at.fairness.levels().find(({ name }) => name === 'global-default');
   t.is(level()?.nominalSeats, 49);
@@ -461,7 +461,7 @@ test('a wide request takes its seats, at most 15 % of its level, and gives them 
   admin.release();
 });
 
-test('a level that has lent its seats gets them back from a flood as they come free', async (t) => {
+test('a priority level reclaims the seats that it lent to a flood as they become free', async (t) => {
   const at = lab(60);
   const queuing = { queues: 8, handSize: 2, queueLengthLimit: 500 };
   const level = (name: string, lendablePercent: number) => ({
@@ -493,7 +493,7 @@ test('a level that has lent its seats gets them back from a flood as they come f
   t.true(flood.served > 300);
 });
 
-test('a LIST takes seats by what is stored: 250 objects are three', async (t) => {
+test('a LIST takes seats in proportion to the stored objects: three for 250 objects', async (t) => {
   const f = await serverFixture();
   const kind = KINDS.find(({ kind: name }) => name === 'ConfigMap');
   if (kind === undefined) return t.fail('no ConfigMap');

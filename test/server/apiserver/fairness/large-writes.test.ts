@@ -1,4 +1,7 @@
-/** Large writes wait for their bytes before they are read, and nobody else waits for them. */
+/**
+ * Tests that large writes wait for a share of the byte budget before their bodies are read, and that they delay no
+ * other requests.
+ */
 import test from 'ava';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
@@ -14,7 +17,7 @@ import { runFor } from '#test/support/virtual.ts';
 const MIB = 1024 * 1024;
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
-test('users take turns when all bytes are in use', async (t) => {
+test('large writes are admitted round-robin between users when the byte budget is exhausted', async (t) => {
   const world = createWorld();
   const writes = new LargeWrites(world.clock());
   const holders = Array.from({ length: SERVED_BYTES_MAX / MIB }, (_, at) => writes.admit(`holder-${at}`, MIB));
@@ -27,7 +30,7 @@ test('users take turns when all bytes are in use', async (t) => {
   t.deepEqual(started, ['a', 'b', 'a', 'b', 'a']);
 });
 
-test('a write that waits too long or finds too many waiting is refused, and leaves no bytes taken', async (t) => {
+test('a large write that waits too long or finds the queue full is rejected, and holds none of the byte budget', async (t) => {
   const world = createWorld();
   const writes = new LargeWrites(world.clock());
   const release = await writes.admit('a', SERVED_BYTES_PER_USER_MAX);
@@ -41,7 +44,7 @@ test('a write that waits too long or finds too many waiting is refused, and leav
   await t.notThrowsAsync(writes.admit('a', SERVED_BYTES_PER_USER_MAX));
 });
 
-test("a user's large writes that hang hold up only that user's large writes, also changes of a large object", async (t) => {
+test("a user's hanging large writes block only that user's large writes, including patches of a large object", async (t) => {
   const f = await serverFixture();
   const create = (name: string, bytes: number) => {
     const body = JSON.stringify({ metadata: { name }, data: { a: 'x'.repeat(bytes) } });

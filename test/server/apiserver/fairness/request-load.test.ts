@@ -1,4 +1,4 @@
-/** Who is named for the load of a server. */
+/** Tests of which user is reported as the main source of an API server's load. */
 import test from 'ava';
 import { LOAD_WINDOW_MS, RequestLoad } from '#src/server/apiserver/fairness/request-load.ts';
 import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
@@ -15,7 +15,7 @@ function counted() {
   return { time, load, note };
 }
 
-test('a hot loop is named with its account, its object and the command that finds its Pods, until it has ended', (t) => {
+test('a client in a hot loop is reported with its account, its object and a command to find its Pods, until the loop ends', (t) => {
   const { time, load, note } = counted();
   for (let at = 0; at < 1000; at += 1) {
     note('system:serviceaccount:shop:operator', 'PATCH', `${MAPS}/${at % 5 === 0 ? `other-${at}` : 'state'}`);
@@ -31,19 +31,19 @@ test('a hot loop is named with its account, its object and the command that find
   t.is(load.culprit(), undefined);
 });
 
-test('a user who changes many objects is named with their kind and no object', (t) => {
+test('a user who patches many objects is reported with the resource but no object name', (t) => {
   const { load, note } = counted();
   for (let at = 0; at < 1000; at += 1) note('jane', 'PATCH', `${MAPS}/m${at % 50}`);
   t.is(load.culprit(), 'the largest API load comes from user jane (patch configmaps in namespace shop)');
 });
 
-test('nobody is named when many share the load', (t) => {
+test('no user is reported when many users share the API load', (t) => {
   const { load, note } = counted();
   for (let at = 0; at < 10_000; at += 1) note(`user-${at % 10}`, 'GET', MAPS);
   t.is(load.culprit(), undefined);
 });
 
-test('a few lists of large objects count for more than many small requests', async (t) => {
+test('a few lists of large objects count as more API load than many small requests', async (t) => {
   const f = await serverFixture();
   const url = '/api/v1/namespaces/default/configmaps';
   await f.ask({ method: 'POST', url, body: { metadata: { name: 'large' }, data: { a: 'x'.repeat(1_000_000) } } });

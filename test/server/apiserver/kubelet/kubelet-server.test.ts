@@ -1,4 +1,4 @@
-/** The kubelet's own HTTP server: who may ask it what, and which port it gets. */
+/** Tests of the kubelet's own HTTP server: its authorization, and its choice of port. */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { accessTo } from '#src/server/apiserver/kubelet/access.ts';
@@ -61,11 +61,11 @@ for (const [path, ...subresources] of [
   ['/metricsother', 'proxy'],
   ['/%6detrics', 'proxy'],
 ] as const)
-  test(`${path} needs one of nodes/${subresources.join(', nodes/')}`, (t) => {
+  test(`the kubelet path ${path} needs permission for one of nodes/${subresources.join(', nodes/')}`, (t) => {
     t.deepEqual(accessTo('GET', path), { verb: 'get', subresources: [...subresources] });
   });
 
-test('a name that may get nodes/metrics reads metrics, and nothing else; nobody is anonymous here', async (t) => {
+test("a user with get on nodes/metrics can read only the kubelet's metrics, and anonymous requests are rejected", async (t) => {
   const f = await kubeletLab();
   t.is(await f.run(f.server.start({ ...LEAF, host: '10.0.0.1', port: 10_250 })), 10_250);
   const rules = [{ apiGroups: [''], resources: ['nodes/metrics'], verbs: ['get'] }];
@@ -84,14 +84,14 @@ test('a name that may get nodes/metrics reads metrics, and nothing else; nobody 
   for (const url of ['/stats/summary', '/pods', '/configz', '/containerLogs/default/web/c'])
     t.is((await f.ask({ url, client })).status, 403, url);
   t.is((await f.ask({ url: '/metrics', client: false })).status, 401);
-  // Who may stand in for others at the API does not here.
+  // The kubelet ignores impersonation headers, even from a user who may impersonate at the API server.
   t.is((await f.ask({ url: '/pods', headers: { 'impersonate-user': 'nobody' } })).text, 'n1 /pods');
   t.is((await f.ask({ url: '/pods', method: 'POST' })).status, 405);
   t.is((await f.ask({ url: '/containerLogs/default/web/c' })).status, 404);
   t.is((await f.ask({ url: '/exec/default/web' })).status, 400);
 });
 
-test('a port that is taken is replaced by a free one; behind a router it listens everywhere; without any the node goes on', async (t) => {
+test('the kubelet server falls back to a free port, listens on all addresses behind NAT, and is optional if no port is free', async (t) => {
   const second = await kubeletLab([10_250]);
   t.is(await second.run(second.server.start({ ...LEAF, host: '10.0.0.1', port: 10_250 })), 40_000);
   const translated = await kubeletLab([], '203.0.113.7');

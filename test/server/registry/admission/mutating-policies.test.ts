@@ -63,7 +63,7 @@ const created = async (f: ApiFixture, data: Record<string, string> = {}): Promis
   await f.run(f.admin.create<Loose>(CONFIGMAPS, configMap('a', data)));
 const denied = (why: string): string => `policy 'p' with binding 'p-binding' denied request: ${why}`;
 
-test('an apply configuration is merged by the keys of lists, and what it adds gets its defaults', async (t) => {
+test("a mutating policy's apply configuration merges lists by key, and the added fields get their defaults", async (t) => {
   const f = await apiFixture();
   const expression = `Object{
     metadata: Object.metadata{labels: {"by": "policy"}},
@@ -87,7 +87,7 @@ test('an apply configuration is merged by the keys of lists, and what it adds ge
   ]);
 });
 
-test('a JSON patch is applied, each mutation seeing what those before it have made', async (t) => {
+test("a mutating policy's JSON patches apply in order, each seeing the result of the earlier ones", async (t) => {
   const f = await apiFixture();
   await policy(f, {
     mutations: [
@@ -102,7 +102,7 @@ test('a JSON patch is applied, each mutation seeing what those before it have ma
   t.deepEqual(made.metadata?.labels, { l: 'm' });
 });
 
-test('a test operation that fails leaves the object alone', async (t) => {
+test("a mutating policy's JSON patch with a failing test operation leaves the object unchanged", async (t) => {
   const f = await apiFixture();
   await policy(f, {
     mutations: [
@@ -112,7 +112,7 @@ test('a test operation that fails leaves the object alone', async (t) => {
   t.deepEqual((await created(f, { k: 'v' }))['data'], { k: 'v' });
 });
 
-test('conditions, variables and parameters decide what is changed', async (t) => {
+test("a mutating policy's match conditions, variables and parameters decide what it changes", async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(CONFIGMAPS, configMap('settings', { zone: 'z7' })));
   await policy(f, {
@@ -128,7 +128,7 @@ test('conditions, variables and parameters decide what is changed', async (t) =>
   t.deepEqual((await f.run(f.admin.create<Loose>(CONFIGMAPS, configMap('b', { k: 'v' }))))['data'], { k: 'v' });
 });
 
-test('parameters that are demanded and not there refuse the write', async (t) => {
+test('a mutating policy with missing parameters and parameterNotFoundAction Deny rejects the write', async (t) => {
   const f = await apiFixture();
   await policy(f, {
     mutations: [apply(`Object{data: {"zone": "z"}}`)],
@@ -170,7 +170,7 @@ for (const [what, mutation, resource, why] of [
     /JSONPath: .*missing/,
   ],
 ] as [string, Spec, string, string | RegExp][]) {
-  test(`${what} refuses the write, or is ignored as the failurePolicy says`, async (t) => {
+  test(`in a mutating policy, ${what} rejects the write or is ignored, depending on failurePolicy`, async (t) => {
     const write = async (f: ApiFixture): Promise<Loose> =>
       await (resource === 'pods' ? f.run(f.admin.create<Loose>(PODS, pod('a'))) : created(f, { k: 'v' }));
     const strict = await apiFixture();
@@ -193,14 +193,14 @@ async function chain(t: ExecutionContext, reinvocationPolicy: string, want: Reco
   t.deepEqual((await created(f, { k: 'v' }))['data'], want);
 }
 
-test('a policy is asked again when one after it has changed the object', async (t) => {
+test('a mutating policy with reinvocationPolicy IfNeeded runs again when a later policy changed the object', async (t) => {
   await chain(t, 'IfNeeded', { k: 'v', late: 'yes', seen: '3' });
 });
-test('a policy that is never reinvoked is asked once', async (t) => {
+test('a mutating policy with reinvocationPolicy Never runs only once', async (t) => {
   await chain(t, 'Never', { k: 'v', late: 'yes', seen: '1' });
 });
 
-test('expressions are compiled when the policy is written, with the type they have to yield', async (t) => {
+test('a mutating policy is rejected when an expression does not compile or has the wrong result type', async (t) => {
   const f = await apiFixture();
   for (const [mutation, field] of [
     [apply(`{"data": 1}`), 'applyConfiguration'],
@@ -214,13 +214,13 @@ test('expressions are compiled when the policy is written, with the type they ha
   }
 });
 
-test('names and what the system owns are not a policy’s to change', async (t) => {
+test("a mutating policy cannot change an object's name", async (t) => {
   const f = await apiFixture();
   await policy(f, { mutations: [patch(`[JSONPatch{op: "replace", path: "/metadata/name", value: "other"}]`)] });
   t.is((await created(f)).metadata?.name, 'a');
 });
 
-test('a policy is about updates too, and a selector of its binding narrows it', async (t) => {
+test("a mutating policy also applies to updates, and its binding's objectSelector limits it", async (t) => {
   const f = await apiFixture();
   await policy(f, {
     mutations: [apply(`Object{data: {"op": request.operation}}`)],
@@ -232,7 +232,7 @@ test('a policy is about updates too, and a selector of its binding narrows it', 
   t.deepEqual((await f.run(f.admin.update<Loose>(CONFIGMAPS, changed)))['data'], { k: 'v', op: 'UPDATE' });
 });
 
-test('of a connection a policy changes the options, by either kind of mutation', async (t) => {
+test('a mutating policy can change the options of an exec, by apply configuration or JSON patch', async (t) => {
   const f = await apiFixture();
   const rule = { ...ruleOf('pods/exec'), operations: ['CONNECT'] };
   await policy(f, {
@@ -248,7 +248,7 @@ test('of a connection a policy changes the options, by either kind of mutation',
   const options = { kind: 'PodExecOptions', apiVersion: 'v1', command: ['sh'], tty: true } as KubeObject;
   const place = { namespace: 'default', name: 'a', subresource: 'exec' };
   const connected = await f.run(f.registry.verbsFor(ADMIN).connect(kind, place, options));
-  // Without what is false, as Go writes it.
+  // Fields that are false are omitted, as Go serializes them.
   t.like(connected.options, { command: ['sh', '--safe'], container: 'main', tty: undefined });
   const attach = { ...options, kind: 'PodAttachOptions' };
   const other = await f.run(f.registry.verbsFor(ADMIN).connect(kind, { ...place, subresource: 'attach' }, attach));

@@ -16,7 +16,7 @@ const claim = (storage: string): Loose =>
     spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage } } },
   });
 
-test('a LimitRange gives containers what they do not name, and says so', async (t) => {
+test("a LimitRange fills in a container's missing requests and limits, and records that in an annotation", async (t) => {
   const f = await apiFixture();
   const defaults = { defaultRequest: { cpu: '100m', memory: '64Mi' }, default: { cpu: '200m', memory: '128Mi' } };
   await f.run(f.admin.create(LIMIT_RANGES, range({ type: 'Container', ...defaults })));
@@ -34,7 +34,7 @@ test('a LimitRange gives containers what they do not name, and says so', async (
 
 for (const [limit, container, why] of [
   [{ min: { cpu: '100m' } }, needs({ cpu: '50m' }), 'minimum cpu usage per Container is 100m, but request is 50m'],
-  // The bound is the default of a LimitRange that names none.
+  // A LimitRange without a default uses its maximum as the default.
   [{ max: { cpu: '1' } }, {}, undefined],
   [{ max: { cpu: '1' } }, needs({ cpu: '1' }, { cpu: '2' }), 'maximum cpu usage per Container is 1, but limit is 2'],
   [
@@ -44,7 +44,7 @@ for (const [limit, container, why] of [
   ],
   [{ maxLimitRequestRatio: { cpu: '2' } }, needs({ cpu: '100m' }, { cpu: '200m' }), undefined],
 ] as const) {
-  test(`a container of ${JSON.stringify(container)} within ${JSON.stringify(limit)}`, async (t) => {
+  test(`LimitRange admission checks the container ${JSON.stringify(container)} against ${JSON.stringify(limit)}`, async (t) => {
     const f = await apiFixture();
     await f.run(f.admin.create(LIMIT_RANGES, range({ type: 'Container', ...limit })));
     const create = f.admin.create<Loose>(PODS, pod('p', {}, container));
@@ -53,7 +53,7 @@ for (const [limit, container, why] of [
   });
 }
 
-test('a LimitRange is applied however many come before it', async (t) => {
+test('a LimitRange is enforced even when 1,000 others come before it in the namespace', async (t) => {
   const f = await apiFixture();
   const empty = (i: number): Loose => object('v1', 'LimitRange', `a${i}`, { spec: { limits: [] } });
   await f.run(Promise.all(Array.from({ length: 1000 }, (_, i) => f.admin.create(LIMIT_RANGES, empty(i)))));
@@ -61,7 +61,7 @@ test('a LimitRange is applied however many come before it', async (t) => {
   t.like(await refusal(f, f.admin.create(PODS, pod('p', {}, needs({ cpu: '50m' })))), { code: 403 });
 });
 
-test('bounds of a Pod are about all its containers together; several reasons come in brackets', async (t) => {
+test('a Pod LimitRange applies to the sum of all containers, and several violations are listed in brackets', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create(LIMIT_RANGES, range({ type: 'Pod', max: { cpu: '1', memory: '1Gi' } })));
   const containers = ['a', 'b'].map((name) => ({ name, image: 'i', ...needs({}, { cpu: '600m' }) }));
@@ -72,7 +72,7 @@ test('bounds of a Pod are about all its containers together; several reasons com
   });
 });
 
-test('bounds of a claim', async (t) => {
+test('a LimitRange enforces the minimum and maximum storage of a PersistentVolumeClaim', async (t) => {
   const f = await apiFixture();
   await f.run(
     f.admin.create(
@@ -91,7 +91,7 @@ test('bounds of a claim', async (t) => {
   t.is((await f.run(f.admin.create(CLAIMS, claim('1Gi')))).metadata?.name, 'c');
 });
 
-test('a PriorityClass gives its Pods their number; a default class gives it to the others', async (t) => {
+test('a Pod gets its priority from its PriorityClass or the default class, of which there can be only one', async (t) => {
   const f = await apiFixture();
   const cls = (name: string, rest: Record<string, unknown>): Loose => ({
     apiVersion: 'scheduling.k8s.io/v1',
@@ -121,7 +121,7 @@ test('a PriorityClass gives its Pods their number; a default class gives it to t
   );
 });
 
-test('a Pod runs as an account that is there, and gets its pull secrets', async (t) => {
+test("a Pod's ServiceAccount must exist, and its imagePullSecrets are copied to the Pod", async (t) => {
   const f = await apiFixture();
   t.is(
     (await refusal(f, f.admin.create(PODS, pod('p', { serviceAccountName: 'robot' })))).message,
@@ -139,7 +139,7 @@ test('a Pod runs as an account that is there, and gets its pull secrets', async 
   });
 });
 
-test('a claim that names no class gets the default one', async (t) => {
+test('a PersistentVolumeClaim without a storageClassName gets the default StorageClass', async (t) => {
   const f = await apiFixture();
   t.is(((await f.run(f.admin.create<Loose>(CLAIMS, claim('1Gi'))))['spec'] as Loose)['storageClassName'], undefined);
   const STORAGE = { group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' };
@@ -155,7 +155,7 @@ test('a claim that names no class gets the default one', async (t) => {
   t.is(((await f.run(f.admin.create<Loose>(CLAIMS, named)))['spec'] as Loose)['storageClassName'], 'fast');
 });
 
-test('a node may not give itself labels that isolate workloads', async (t) => {
+test('a node may not give itself node-restriction.kubernetes.io labels', async (t) => {
   const f = await apiFixture();
   const node = f.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
   const labels = { 'x.node-restriction.kubernetes.io/pci': 'yes' };
@@ -169,7 +169,7 @@ test('a node may not give itself labels that isolate workloads', async (t) => {
   await f.run(node.create(core('nodes'), { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } }));
 });
 
-test('a node says of a claim how large it is, and nothing else', async (t) => {
+test("a node may update only the capacity in a PersistentVolumeClaim's status", async (t) => {
   const f = await apiFixture();
   const node = f.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
   const metadata = { name: 'c', namespace: 'default', finalizers: ['kubernetes.io/pvc-protection'] };
@@ -186,7 +186,7 @@ test('a node says of a claim how large it is, and nothing else', async (t) => {
   t.like((await f.run(told({})))['status'] as object, { capacity: { storage: '1Gi' } });
 });
 
-test('a claim grows only where its class says that volumes do, and they really do', async (t) => {
+test('a PersistentVolumeClaim can be expanded only if its StorageClass allows it and the provisioner supports it', async (t) => {
   const f = await apiFixture();
   const storage = { group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' };
   const answers: Record<string, string> = {};
@@ -218,7 +218,7 @@ test('a claim grows only where its class says that volumes do, and they really d
   });
 });
 
-test("endpoints that people make lead to nobody's own machine; those of the cluster may be there", async (t) => {
+test("users may not create endpoints with loopback or link-local addresses, but the cluster's controllers may", async (t) => {
   const f = await apiFixture();
   const slices = { group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' };
   const slice = (name: string, ...addresses: string[]): Loose =>
@@ -233,7 +233,7 @@ test("endpoints that people make lead to nobody's own machine; those of the clus
     (await refusal(f, f.admin.create(core('endpoints'), endpoints))).message,
     /subsets\[0\]\.notReadyAddresses\[0\]\.ip: .*link-local/,
   );
-  // A Pod on the network of a machine that has no other address.
+  // A controller needs this for a hostNetwork Pod on a machine that has no other address.
   const cluster = f.registry.clientFor({ user: 'system:kube-controller-manager', groups: [] });
   await f.run(cluster.create(slices, slice('own', '127.0.0.1')));
   const patched = (body: object) => f.admin.patch(slices, 'own', { type: 'merge', body }, { namespace: 'default' });
@@ -262,7 +262,7 @@ for (const [name, key, right, wrong, why] of [
   ],
   [...['telemetry', 'telemetry.yaml', '', 'a: ['], /data\[telemetry\.yaml\]: .*YAML/],
 ] as const)
-  test(`settings of Kontiki with a mistake are refused: ${wrong}`, async (t) => {
+  test(`a Kontiki settings ConfigMap with an invalid value is rejected: ${wrong}`, async (t) => {
     const f = await apiFixture({ settingsChecks: SETTINGS_CHECKS });
     const maps = core('configmaps');
     const settings = (text: string, namespace = 'kube-system'): Loose => ({
@@ -279,7 +279,7 @@ for (const [name, key, right, wrong, why] of [
     t.is((await refusal(f, f.admin.update(maps, settings(wrong)))).code, 422);
   });
 
-test('settings with a key for each field are judged as a whole', async (t) => {
+test('a settings ConfigMap with one key per field is validated as a whole', async (t) => {
   const f = await apiFixture({ settingsChecks: SETTINGS_CHECKS });
   const acme = (data: Record<string, string>): Promise<unknown> =>
     f.admin.create(core('configmaps'), object('v1', 'ConfigMap', 'kontiki-acme', { metadata, data }), PLACE);
@@ -293,7 +293,7 @@ test('settings with a key for each field are judged as a whole', async (t) => {
   t.regex((await refusal(f, f.admin.create(core('configmaps'), wrong, PLACE))).message, /data: .*'shop' is 'oci:/);
 });
 
-test('a mistake that an earlier release has stored hinders no other change', async (t) => {
+test('an invalid setting stored by an earlier release does not block changes to other keys', async (t) => {
   const checks = { settings: {} as Record<string, (text: string) => unknown> };
   const f = await apiFixture({ settingsChecks: checks });
   const metadata = { name: 'settings', namespace: 'kube-system' };

@@ -95,7 +95,7 @@ for (const [level, spec, container, reasons] of [
   });
 }
 
-test('a version of the policy knows only the checks it had', async (t) => {
+test('a pinned Pod Security version applies only the checks of that version', async (t) => {
   const f = await apiFixture();
   await label(f, { enforce: 'baseline', 'enforce-version': 'v1.33' });
   const probe = { livenessProbe: { httpGet: { port: 80, host: '10.0.0.1' } } };
@@ -106,9 +106,9 @@ test('a version of the policy knows only the checks it had', async (t) => {
   );
 });
 
-test('a template that would make forbidden Pods is warned about and let in', async (t) => {
+test('a Deployment whose template violates Pod Security is accepted with a warning', async (t) => {
   const f = await apiFixture();
-  // Without a label of its own `warn` follows `enforce`.
+  // Without its own label, the `warn` level follows `enforce`.
   await label(f, { enforce: 'restricted' });
   const kind = findKind(DEPLOYMENTS);
   if (kind === undefined) throw new Error('Deployments are not served');
@@ -122,7 +122,7 @@ test('a template that would make forbidden Pods is warned about and let in', asy
   t.deepEqual(answer.warnings, [`would violate PodSecurity "restricted:latest": ${NAIVE}`]);
 });
 
-test('what was let in before stays: its labels may change', async (t) => {
+test('the labels of an existing Pod can be changed after Pod Security is tightened', async (t) => {
   const f = await apiFixture();
   await f.run(f.admin.create<Loose>(PODS, pod('p')));
   await label(f, { enforce: 'restricted' });
@@ -133,7 +133,7 @@ test('what was let in before stays: its labels may change', async (t) => {
   );
 });
 
-test('what was let in before may still be scheduled, and gets no other containers', async (t) => {
+test('after Pod Security is tightened, an existing Pod can lose its scheduling gates but cannot change its containers', async (t) => {
   const f = await apiFixture();
   const gated = pod('p', { hostNetwork: true, schedulingGates: [{ name: 'example.com/quota' }] });
   await f.run(f.admin.create(PODS, gated));
@@ -145,7 +145,7 @@ test('what was let in before may still be scheduled, and gets no other container
   t.is((await refusal(f, change({ containers: [{ name: 'main', image: 'other' }] }))).code, 403);
 });
 
-test('a label of a namespace must be readable; one that was there before stays', async (t) => {
+test('a Namespace with an invalid Pod Security label is rejected', async (t) => {
   const f = await apiFixture();
   const named = (labels: Record<string, string>): Loose => ({
     apiVersion: 'v1',
@@ -165,7 +165,7 @@ test('a label of a namespace must be readable; one that was there before stays',
   t.is((await refusal(f, label(f, { enforce: 'Baseline' }))).code, 422);
 });
 
-test('a stricter policy names the Pods that violate it already', async (t) => {
+test("tightening a Namespace's Pod Security level warns about the existing Pods that violate it", async (t) => {
   const f = await apiFixture();
   for (const name of ['a', 'b', 'c']) await f.run(f.admin.create(PODS, pod(name, { hostNetwork: name !== 'c' })));
   const enforce = async (level: string): Promise<string[]> => {
@@ -182,7 +182,7 @@ test('a stricter policy names the Pods that violate it already', async (t) => {
   t.deepEqual(await enforce('baseline'), [], 'it was stricter before');
 });
 
-test('the settings name defaults for all namespaces, and who is exempt', async (t) => {
+test('the Pod Security settings give defaults for all namespaces, and exempt users and namespaces', async (t) => {
   const policy = { level: 'baseline', version: 'latest' } as const;
   const defaults = { enforce: policy, audit: policy, warn: policy };
   const exemptions = { usernames: ['robot'], runtimeClasses: [], namespaces: ['kube-system'] };
@@ -197,7 +197,7 @@ test('the settings name defaults for all namespaces, and who is exempt', async (
   t.is((await f.run(f.admin.create(PODS, pod('q', { hostNetwork: true })))).metadata?.name, 'q');
 });
 
-test('before v1.19 seccomp is judged by its annotations', async (t) => {
+test('Pod Security versions before v1.19 check seccomp by its annotations', async (t) => {
   const f = await apiFixture();
   await label(f, { enforce: 'baseline', 'enforce-version': 'v1.18' });
   const annotations = { 'container.seccomp.security.alpha.kubernetes.io/main': 'unconfined' };
@@ -205,7 +205,7 @@ test('before v1.19 seccomp is judged by its annotations', async (t) => {
   t.regex((await refusal(f, f.admin.create(PODS, sent))).message, /seccompProfile \(forbidden annotation container\./);
 });
 
-test('a Pod under a level is refused where only processes can run, and elsewhere marked for good', async (t) => {
+test('a Pod under Pod Security is rejected on process-only nodes, and is otherwise annotated permanently with its level', async (t) => {
   const f = await apiFixture();
   const node = (name: string, containerRuntimeVersion: string): Promise<unknown> =>
     f.run(

@@ -113,7 +113,7 @@ for (const [what, spec, want] of [
     undefined,
   ],
 ] as [string, Record<string, unknown>, [number, string | RegExp] | undefined][]) {
-  test(`a policy with ${what}`, async (t) => {
+  test(`a ValidatingAdmissionPolicy gives the expected result with ${what}`, async (t) => {
     const f = await apiFixture();
     await policy(f, spec);
     const create = f.admin.create(CONFIGMAPS, configMap('a', { k: 'v' }));
@@ -128,7 +128,7 @@ for (const [what, spec, want] of [
   });
 }
 
-test("what a ServiceAccount may do is told by the groups of its namespace's accounts, too", async (t) => {
+test("a policy's authorizer check of a ServiceAccount includes the permissions of its namespace's ServiceAccount group", async (t) => {
   const f = await apiFixture();
   const rbac = (resource: string) => ({ group: 'rbac.authorization.k8s.io', version: 'v1', resource });
   const apiVersion = 'rbac.authorization.k8s.io/v1';
@@ -143,7 +143,7 @@ test("what a ServiceAccount may do is told by the groups of its namespace's acco
   t.is((await f.run(f.admin.create(CONFIGMAPS, configMap('a')))).metadata?.name, 'a');
 });
 
-test('a policy is nothing without a binding, and a binding may warn instead', async (t) => {
+test('a validating policy has no effect without a binding, and a binding with Warn only warns', async (t) => {
   const f = await apiFixture();
   await policy(f, { validations: [{ expression: 'false', message: 'hm' }] }, { validationActions: ['Warn', 'Audit'] });
   const create = async (name: string) =>
@@ -155,7 +155,7 @@ test('a policy is nothing without a binding, and a binding may warn instead', as
   t.deepEqual((await create('c')).warnings, []);
 });
 
-test('parameters come from the object that a binding names', async (t) => {
+test('a validating policy gets its parameters from the object that its binding names', async (t) => {
   const f = await apiFixture();
   const spec = {
     paramKind: { apiVersion: 'v1', kind: 'ConfigMap' },
@@ -183,7 +183,7 @@ test('parameters come from the object that a binding names', async (t) => {
   t.is((await refusal(f, f.admin.create(CONFIGMAPS, configMap('a', { a: '1', b: '2' })))).message, denied('too many'));
 });
 
-test('an expression that does not compile is refused when it is written', async (t) => {
+test('a ValidatingAdmissionPolicy with an expression that does not compile is rejected', async (t) => {
   const f = await apiFixture();
   const { code, message } = await refusal(f, policy(f, { validations: [{ expression: 'object.' }] }));
   t.is(code, 422);
@@ -193,7 +193,7 @@ test('an expression that does not compile is refused when it is written', async 
   );
 });
 
-test('a policy judges what is connected and what is scaled, and what it notes is kept for the audit log', async (t) => {
+test('a validating policy applies to exec and scale requests, and its annotations reach the audit log', async (t) => {
   const f = await apiFixture();
   const rule = (resource: string, operation: string) => ({
     operations: [operation],

@@ -17,7 +17,7 @@ async function used(f: ApiFixture): Promise<Record<string, string>> {
   return (status as { used: Record<string, string> }).used;
 }
 
-test('of 50 creates at once exactly as many as the quota allows happen, and none more after', async (t) => {
+test('of 50 concurrent Pod creates, exactly as many succeed as the ResourceQuota allows', async (t) => {
   const f = await apiFixture();
   await quota(f, { pods: '10' });
   const creates = Array.from({ length: 50 }, async (_, i) => {
@@ -37,7 +37,7 @@ test('of 50 creates at once exactly as many as the quota allows happen, and none
   t.deepEqual(await used(f), { pods: '10' });
 });
 
-test('a batch stops at the quota and says so for the rest', async (t) => {
+test('a batch of creates succeeds up to the ResourceQuota and reports an error for the rest', async (t) => {
   const f = await apiFixture();
   await quota(f, { pods: '3' });
   const writes = Array.from({ length: 5 }, (_, i) => ({
@@ -52,7 +52,7 @@ test('a batch stops at the quota and says so for the rest', async (t) => {
   );
 });
 
-test('what is deleted, and what has ended, is given back at once', async (t) => {
+test('the quota of a deleted or finished Pod is released at once', async (t) => {
   const f = await apiFixture();
   await quota(f, { pods: '1', 'requests.cpu': '1' });
   await f.run(f.admin.create(PODS, pod('a', {}, resources({ cpu: '700m' }))));
@@ -74,12 +74,12 @@ test('what is deleted, and what has ended, is given back at once', async (t) => 
   );
   t.deepEqual(await used(f), { pods: '0', 'requests.cpu': '0' });
   await f.run(f.admin.create(PODS, pod('c', {}, resources({ cpu: '1' }))));
-  // The end of what has ended gives nothing back twice.
+  // Deleting a Pod that has already finished must not release its quota a second time.
   await f.run(f.admin.delete(PODS, 'b', { namespace: 'default' }));
   t.deepEqual(await used(f), { pods: '1', 'requests.cpu': '1' });
 });
 
-test('a dry run is judged and counts nothing', async (t) => {
+test('a dry run is checked against the ResourceQuota but not counted', async (t) => {
   const f = await apiFixture();
   await quota(f, { pods: '1' });
   await f.run(f.admin.create(PODS, pod('a'), { dryRun: true }));
@@ -88,7 +88,7 @@ test('a dry run is judged and counts nothing', async (t) => {
   t.is((await refusal(f, f.admin.create(PODS, pod('b'), { dryRun: true }))).code, 403);
 });
 
-test('a quota counts what was there before it, and is unknown until it has', async (t) => {
+test('a new ResourceQuota rejects creates until it has counted the existing Pods', async (t) => {
   const f = await apiFixture();
   for (const name of ['a', 'b']) await f.run(f.admin.create(PODS, pod(name)));
   await f.run(f.admin.create(QUOTAS, object('v1', 'ResourceQuota', 'q', { spec: { hard: { pods: '3' } } })));
@@ -101,7 +101,7 @@ test('a quota counts what was there before it, and is unknown until it has', asy
   t.regex((await refusal(f, f.admin.create(PODS, pod('d')))).message, /exceeded quota/);
 });
 
-test('counting anew corrects a counter and keeps what is charged meanwhile', async (t) => {
+test('a quota recount corrects a wrong counter and keeps charges made during the recount', async (t) => {
   const f = await apiFixture();
   await quota(f, { pods: '5' });
   const { uid = '' } = (await f.run(f.admin.get(QUOTAS, 'q', { namespace: 'default' }))).metadata ?? {};
@@ -109,7 +109,7 @@ test('counting anew corrects a counter and keeps what is charged meanwhile', asy
   const operations = [{ type: 'addBounded' as const, key, delta: 4, max: 100 }];
   await f.run(f.replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
   f.replica.interfere(async () => await f.admin.create(PODS, pod('a')));
-  // A changed spec is a reason to count.
+  // A change of the spec triggers a recount.
   await f.run(
     f.admin.patch(QUOTAS, 'q', { type: 'merge', body: { spec: { hard: { pods: '6' } } } }, { namespace: 'default' }),
   );
@@ -161,7 +161,7 @@ for (const [what, hard, ref, made, message] of [
     'pods "p" is forbidden: failed quota: q: must specify limits.memory for: main; requests.cpu for: main',
   ],
 ] as const) {
-  test(`a quota holds for ${what}`, async (t) => {
+  test(`a ResourceQuota is enforced for ${what}`, async (t) => {
     const f = await apiFixture();
     await quota(f, hard);
     t.deepEqual(await refusal(f, f.admin.create(ref, made as Loose)), { code: 403, message });
@@ -174,7 +174,7 @@ for (const [scope, concerned, free] of [
   ['Terminating', pod('a', { activeDeadlineSeconds: 5 }), pod('b')],
   ['NotTerminating', pod('a'), pod('b', { activeDeadlineSeconds: 5 })],
 ] as const) {
-  test(`a quota of scope ${scope} concerns no other Pods`, async (t) => {
+  test(`a ResourceQuota with the scope ${scope} applies only to Pods in that scope`, async (t) => {
     const f = await apiFixture();
     await quota(f, { pods: '0' }, { scopes: [scope] });
     await f.run(f.admin.create(PODS, free));
@@ -182,7 +182,7 @@ for (const [scope, concerned, free] of [
   });
 }
 
-test('a quota for a PriorityClass concerns its Pods', async (t) => {
+test('a ResourceQuota with a PriorityClass scope applies only to Pods of that class', async (t) => {
   const f = await apiFixture();
   const scopeSelector = {
     matchExpressions: [{ scopeName: 'PriorityClass', operator: 'In', values: ['system-node-critical'] }],
@@ -192,7 +192,7 @@ test('a quota for a PriorityClass concerns its Pods', async (t) => {
   t.is((await refusal(f, f.admin.create(PODS, pod('b', { priorityClassName: 'system-node-critical' })))).code, 403);
 });
 
-test('quotas past the bound of a round are counted in the next, and what a lap has counted is not counted again', async (t) => {
+test("quotas beyond one round's limit are counted in later rounds, and none is counted twice in a pass", async (t) => {
   const f = await apiFixture({}, { roundQuotasMax: 2 });
   await f.run(f.admin.create(PODS, pod('a')));
   const names = ['q1', 'q2', 'q3', 'q4', 'q5'];

@@ -1,4 +1,4 @@
-/** What the tests of admission share. */
+/** Shared helpers of the admission tests. */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -26,7 +26,7 @@ export function object(apiVersion: string, kind: string, name: string, rest: Rec
   return { apiVersion, kind, metadata: { name, namespace: 'default' }, ...rest };
 }
 
-/** The message of the refusal, with its code; fails when there is none. */
+/** Returns the status code and message with which the promise is rejected. Throws if it succeeds. */
 export async function refusal(f: ApiFixture, promise: Promise<unknown>): Promise<{ code: number; message: string }> {
   try {
     await f.run(promise);

@@ -44,7 +44,7 @@ interface Hooks {
   /** The server's own certificate, as PEM in base64. */
   certificate: string;
   reviews: Review[];
-  /** That the reviews came in. */
+  /** The API version of each review that was received. */
   versions: string[];
   paths: string[];
 }
@@ -69,7 +69,7 @@ async function hooks(t: ExecutionContext, answer: Answer): Promise<Hooks> {
         paths.push(request.url);
         reviews.push(review);
         const said = answer(review);
-        if (said === undefined) return; // Never answers.
+        if (said === undefined) return; // Leave the request without a response.
         const whole = { apiVersion: 'admission.k8s.io/v1', kind: 'AdmissionReview' };
         const text =
           typeof said === 'string' ? said : JSON.stringify({ ...whole, response: { uid: review.uid, ...said } });
@@ -131,7 +131,7 @@ const patch = (...operations: unknown[]) => ({
   patch: Buffer.from(JSON.stringify(operations)).toString('base64'),
 });
 
-test('a validating webhook is shown the write and refuses it in its own words', async (t) => {
+test('a validating webhook receives the write, and its rejection message and warnings reach the client', async (t) => {
   const h = await hooks(t, ({ object: asked }) =>
     asked?.['data'] === undefined
       ? { allowed: false, status: { message: 'no data', code: 403, reason: 'Forbidden' } }
@@ -160,7 +160,7 @@ test('a validating webhook is shown the write and refuses it in its own words', 
   t.deepEqual(answer.warnings, ['careful']);
 });
 
-test('updates and deletions are shown with what there was', async (t) => {
+test('a webhook receives the old object for updates and deletions', async (t) => {
   const h = await hooks(t, ({ operation }) =>
     operation === 'DELETE' ? { allowed: false, status: { message: 'stay' } } : { allowed: true },
   );
@@ -176,7 +176,7 @@ test('updates and deletions are shown with what there was', async (t) => {
   t.like(h.reviews.at(-1), { operation: 'DELETE', object: null, oldObject: { data: { k: '2' } } });
 });
 
-test('mutating webhooks patch in turn, and are asked again when later ones changed more', async (t) => {
+test('mutating webhooks patch in order, and one with IfNeeded is called again after a later one changed the object', async (t) => {
   const h = await hooks(t, ({ object: asked }) => {
     const data = (asked?.['data'] ?? {}) as Record<string, string>;
     return patch({ op: 'add', path: '/data/seen', value: `${Object.keys(data).length}` });
@@ -186,12 +186,13 @@ test('mutating webhooks patch in turn, and are asked again when later ones chang
     { name: 'second.example.com' },
   ]);
   const made = await h.f.admin.create(CONFIGMAPS, configMap('a', { x: '1' }));
-  // first: 1 key, second: 2 keys and a change, first again: 2 keys.
+  // The first webhook sees 1 key. The second sees 2 keys and changes the object, so the first runs again and sees 2
+  // keys.
   t.deepEqual(made['data'], { x: '1', seen: '2' });
   t.is(h.reviews.length, 3);
 });
 
-test('a webhook is asked in the first version that it names and we know; v1beta1 may answer with less', async (t) => {
+test('a webhook is called with its first supported AdmissionReview version, and a v1beta1 response may omit fields', async (t) => {
   const label = { op: 'add', path: '/metadata/labels/made', value: 'yes' };
   const response = { allowed: true, patch: btoa(JSON.stringify([label])) };
   const h = await hooks(t, () => JSON.stringify({ response }));
@@ -205,7 +206,7 @@ test('a webhook is asked in the first version that it names and we know; v1beta1
   t.is(h.versions.at(-1), 'admission.k8s.io/v1');
 });
 
-test('what a webhook makes of an object is validated, defaulted and may not change whose it is', async (t) => {
+test("a mutating webhook's result is defaulted and validated, and cannot change the object's name", async (t) => {
   const h = await hooks(t, () =>
     patch(
       { op: 'add', path: '/metadata/labels/made', value: 'yes' },
@@ -239,9 +240,9 @@ for (const [what, answer, policy, want] of [
   ],
   ['a refusal without a word', () => ({ allowed: false }), 'Fail', /denied the request without explanation$/],
 ] as [string, Answer, string, RegExp | undefined][]) {
-  test(`failurePolicy ${policy}: ${what}`, async (t) => {
+  test(`an admission webhook with failurePolicy ${policy}: ${what}`, async (t) => {
     const h = await hooks(t, answer);
-    // Short only where it has to pass: a busy machine may take a second for an answer.
+    // Use a short timeout only in the case that must time out, because a busy machine may take a second to respond.
     await register(h, VALIDATING, [{ failurePolicy: policy, timeoutSeconds: what === 'no answer in time' ? 1 : 30 }]);
     const create = h.f.admin.create<KubeObject>(CONFIGMAPS, configMap('a'));
     if (want === undefined) t.is((await create).metadata?.name, 'a');
@@ -249,7 +250,7 @@ for (const [what, answer, policy, want] of [
   });
 }
 
-test('a webhook that refuses everything is not asked about configurations, and so can be removed', async (t) => {
+test('a webhook that rejects everything is not called for webhook configurations, so it can be removed', async (t) => {
   const h = await hooks(t, () => ({ allowed: false }));
   const everything = { operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: ['*/*'] };
   for (const ref of [VALIDATING, MUTATING]) await register(h, ref, [{ rules: [everything] }]);
@@ -267,7 +268,7 @@ test('a webhook that refuses everything is not asked about configurations, and s
   await h.f.admin.create(CONFIGMAPS, configMap('a'));
 });
 
-test('a webhook that denies an update or a deletion is asked once, and again when the object had changed', async (t) => {
+test('a webhook that denies an update or deletion is called once, and again only if the object was stale', async (t) => {
   const h = await hooks(t, ({ operation }) => ({ allowed: operation === 'CREATE' }));
   await h.f.admin.create(CONFIGMAPS, configMap('a'));
   await register(h, VALIDATING, [{}]);
@@ -283,7 +284,7 @@ test('a webhook that denies an update or a deletion is asked once, and again whe
     t.regex((await refusal(attempt())).message, /denied the request/);
     t.is(h.reviews.length, 1);
   }
-  // What this node knows is old: the webhook has to see what there is now.
+  // Make this node's state stale. The webhook must then be called again with the current object.
   h.f.replica.lag();
   const kind = findKind(CONFIGMAPS)!;
   const key = objectKey(kind, 'default', 'a');
@@ -297,7 +298,7 @@ test('a webhook that denies an update or a deletion is asked once, and again whe
   );
 });
 
-test('webhooks are asked once for a write that fails after them, and for a patch that changes nothing', async (t) => {
+test('each webhook is called only once for a write that fails later, and for a no-op patch', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   await h.f.admin.create(CONFIGMAPS, configMap('a', { k: '1' }, { app: 'a' }));
   for (const ref of [MUTATING, VALIDATING]) await register(h, ref, [{}]);
@@ -316,7 +317,7 @@ test('webhooks are asked once for a write that fails after them, and for a patch
   t.is(h.reviews.length, 2, 'one of each');
 });
 
-test('a mutating webhook sees the object before the server completes it, and nobody owns what it adds', async (t) => {
+test('a mutating webhook sees the object before server-set metadata is added, and no manager owns the fields it adds', async (t) => {
   const patch = btoa(JSON.stringify([{ op: 'add', path: '/data/added', value: 'yes' }]));
   const h = await hooks(t, () => ({ allowed: true, patchType: 'JSONPatch', patch }));
   await register(h, MUTATING, [{}]);
@@ -327,7 +328,7 @@ test('a mutating webhook sees the object before the server completes it, and nob
   t.deepEqual(Object.keys(metadata?.managedFields?.[0]?.fieldsV1?.['f:data'] ?? {}), ['.', 'f:k']);
 });
 
-test('the path of a webhook is cleaned as by the client of Go', async (t) => {
+test("a webhook's URL path is normalized as Go's client does", async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   for (const [given, asked] of [
     ['', '/'],
@@ -342,7 +343,7 @@ test('the path of a webhook is cleaned as by the client of Go', async (t) => {
   }
 });
 
-test('a server whose certificate another authority signed is not believed', async (t) => {
+test('an admission webhook whose certificate is signed by another CA is not called', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   const stranger = await createCrypto().createAuthority({ commonName: 'stranger', validityDays: 1 });
   const caBundle = Buffer.from(stranger.certificatePem).toString('base64');
@@ -351,9 +352,10 @@ test('a server whose certificate another authority signed is not believed', asyn
   t.is(h.reviews.length, 0);
 });
 
-test('the start of cert-manager: its webhook is believed as soon as the injector has told its certificate', async (t) => {
+test("cert-manager's webhook is trusted as soon as its cainjector has set the caBundle", async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
-  // The chart installs it without a caBundle; the cainjector applies that one field when the webhook has made its authority.
+  // The chart installs the webhook without a caBundle. The cainjector applies that one field once the webhook has
+  // created its CA.
   await register(h, VALIDATING, [{ clientConfig: { url: `${h.url}/validate` }, failurePolicy: 'Fail' }]);
   t.regex((await refusal(h.f.admin.create(CONFIGMAPS, configMap('issuer')))).message, /certificate is not trusted/);
   for (const [at, caBundle] of [h.caBundle, h.certificate].entries()) {
@@ -370,7 +372,7 @@ test('the start of cert-manager: its webhook is believed as soon as the injector
   }
 });
 
-test('a Service is reached at a ready endpoint, under its own name', async (t) => {
+test("a webhook behind a Service is called at a ready endpoint and verified against the Service's name", async (t) => {
   const h = await hooks(t, () => ({ allowed: false, status: { message: 'reached' } }));
   const clientConfig = { service: { namespace: 'default', name: 'hook', path: '/judge' }, caBundle: h.caBundle };
   await register(h, VALIDATING, [{ clientConfig }]);
@@ -389,7 +391,7 @@ test('a Service is reached at a ready endpoint, under its own name', async (t) =
     }),
     metadata: { name: 'hook-1', namespace: 'default', labels: { 'kubernetes.io/service-name': 'hook' } },
   };
-  // Only the cluster itself may lead to a loopback address.
+  // Only the cluster's own controllers may create an endpoint with a loopback address.
   const cluster = h.f.registry.clientFor({ user: 'system:kube-controller-manager', groups: [] });
   await cluster.create({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }, slice);
   t.regex(await create(), /denied the request: reached$/);
@@ -407,7 +409,7 @@ for (const [what, webhook, labels, asked] of [
   ['its namespace', { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'default' } } }, {}, 1],
   ['another namespace', { namespaceSelector: { matchLabels: { 'kubernetes.io/metadata.name': 'other' } } }, {}, 0],
 ] as [string, Record<string, unknown>, Record<string, string>, number][]) {
-  test(`a webhook for ${what}`, async (t) => {
+  test(`a webhook is called only when the request matches: ${what}`, async (t) => {
     const h = await hooks(t, () => ({ allowed: true }));
     await register(h, VALIDATING, [webhook]);
     await h.f.admin.create(CONFIGMAPS, configMap('a', {}, labels));
@@ -415,7 +417,7 @@ for (const [what, webhook, labels, asked] of [
   });
 }
 
-test('an equivalent version of a kind is shown in the version that was asked for, unless only that is meant', async (t) => {
+test('a webhook receives an equivalent kind converted to the version in its rule, unless its matchPolicy is Exact', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   const rules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['events'] }];
   await register(h, VALIDATING, [{ rules }]);
@@ -438,7 +440,7 @@ test('an equivalent version of a kind is shown in the version that was asked for
   });
 });
 
-test('a custom resource is judged in whatever version it is written', async (t) => {
+test('a webhook validates a custom resource in whichever version it is written', async (t) => {
   const h = await hooks(t, ({ object: shown }) =>
     shown?.['spec'] === undefined ? { allowed: false, status: { message: 'no spec' } } : { allowed: true },
   );
@@ -482,13 +484,13 @@ test('a custom resource is judged in whatever version it is written', async (t) 
   );
 });
 
-test('a dry run says so, and is refused by a webhook with side effects', async (t) => {
+test('a dry run is flagged in the review, and is rejected if a webhook has side effects', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   await register(h, VALIDATING, [{ sideEffects: 'NoneOnDryRun' }]);
   await h.f.admin.create(CONFIGMAPS, configMap('a'), { dryRun: true });
   const shown = (): boolean[] => h.reviews.map((review) => review.dryRun);
   t.deepEqual(shown(), [true]);
-  // Not to be had through the API any more; stored by v1beta1 it may still be.
+  // The API no longer accepts a webhook with side effects, but one stored through v1beta1 may still exist.
   const { metadata } = await h.f.admin.get<Loose>(VALIDATING, 'hooks');
   const kind = findKind(VALIDATING);
   if (kind === undefined) throw new Error('webhook configurations are not served');
@@ -506,7 +508,7 @@ test('a dry run says so, and is refused by a webhook with side effects', async (
   t.false(shown().slice(1).includes(false), 'the one with side effects was not asked');
 });
 
-test('a write that lost a race is shown again as it is now', async (t) => {
+test('a write that lost a race is sent to the webhook again with the current object', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   await h.f.admin.create(CONFIGMAPS, configMap('a', { k: '1' }));
   await register(h, VALIDATING, [{ rules: [{ ...RULES[0], operations: ['UPDATE'] }] }]);
@@ -518,7 +520,7 @@ test('a write that lost a race is shown again as it is now', async (t) => {
   t.deepEqual(h.reviews.at(-1)?.object?.['data'], { k: '2', rival: 'yes' });
 });
 
-test('no webhook decides about webhooks', async (t) => {
+test('no webhook is called for the deletion of a webhook configuration', async (t) => {
   const h = await hooks(t, () => ({ allowed: false }));
   await register(h, VALIDATING, [
     { rules: [{ operations: ['*'], apiGroups: ['*'], apiVersions: ['*'], resources: ['*'] }] },
@@ -532,7 +534,7 @@ const partRule = (resource: string, operations = ['*']) => [
   { operations, apiGroups: ['*'], apiVersions: ['*'], resources: [resource] },
 ];
 
-test('a binding, an eviction and a Scale are shown as what they are, under the resource they are part of', async (t) => {
+test('a webhook receives a Binding, an Eviction and a Scale as those kinds, under their parent resource', async (t) => {
   const h = await hooks(t, () => ({ allowed: true, auditAnnotations: { seen: 'yes' } }));
   const rules = [...partRule('pods/binding'), ...partRule('pods/eviction'), ...partRule('deployments/scale')];
   await register(h, VALIDATING, [{ rules }]);
@@ -590,7 +592,7 @@ test('a mutating webhook may change the replicas of a Scale and the node of a bi
   );
 });
 
-test('exec is shown with its options before anything is connected, and can be refused', async (t) => {
+test("a webhook receives an exec's options before the connection is made, and can reject it", async (t) => {
   const h = await hooks(t, () => ({ allowed: false, status: { message: 'no shells', code: 403 } }));
   await register(h, VALIDATING, [{ rules: partRule('pods/exec', ['CONNECT']) }]);
   const pods = findKind(PODS);
@@ -611,7 +613,7 @@ test('exec is shown with its options before anything is connected, and can be re
     object: { kind: 'PodExecOptions', apiVersion: 'v1', stdin: true, container: 'main', command: ['sh', '-c'] },
     oldObject: null,
   });
-  // attach is another subresource: the webhook is not about it.
+  // attach is a different subresource, so the webhook's rule does not match it.
   const attach = { ...options, kind: 'PodAttachOptions' };
   t.deepEqual(await verbs.connect(pods, { ...place, subresource: 'attach' }, attach), {
     options: attach,
@@ -624,14 +626,14 @@ for (const [what, ref, answer, code] of [
   ['a webhook sends a patch type alone', MUTATING, { allowed: true, patchType: 'JSONPatch' }, 500],
   ['a webhook changes the namespace', MUTATING, patch({ op: 'add', path: '/metadata/namespace', value: 'other' }), 400],
 ] as const) {
-  test(`a write is refused if ${what}`, async (t) => {
+  test(`a write is rejected if ${what}`, async (t) => {
     const h = await hooks(t, () => answer);
     await register(h, ref, [{}]);
     t.like(await refusal(h.f.admin.create(CONFIGMAPS, configMap('c'))), { code });
   });
 }
 
-test('a webhook is shown a patch as an update', async (t) => {
+test('a webhook receives a patch as an update with UpdateOptions', async (t) => {
   const h = await hooks(t, () => ({ allowed: true }));
   await h.f.admin.create(CONFIGMAPS, configMap('c'));
   await register(h, VALIDATING, [{}]);
@@ -639,7 +641,7 @@ test('a webhook is shown a patch as an update', async (t) => {
   t.is(h.reviews[0]?.options['kind'], 'UpdateOptions');
 });
 
-test('the causes of a refusal by a webhook reach the client', async (t) => {
+test("the causes in a webhook's rejection reach the client", async (t) => {
   const cause = { field: 'data', reason: 'FieldValueInvalid', message: 'no' };
   const h = await hooks(t, () => ({
     allowed: false,
@@ -650,7 +652,7 @@ test('the causes of a refusal by a webhook reach the client', async (t) => {
 });
 
 for (const failurePolicy of ['Fail', 'Ignore'])
-  test(`a failing webhook with the policy ${failurePolicy} is logged once, and again after it has answered`, async (t) => {
+  test(`a failing webhook with failurePolicy ${failurePolicy} is logged once, and again only after it has recovered`, async (t) => {
     let isDead = true;
     const h = await hooks(t, () => (isDead ? 'sorry' : { allowed: true }));
     await register(h, VALIDATING, [{ failurePolicy, timeoutSeconds: 30 }]);

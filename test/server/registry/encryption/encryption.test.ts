@@ -1,4 +1,4 @@
-/** Encryption at rest, seen from the API and from the store. */
+/** Tests of encryption at rest, as seen from the API and from the store. */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
@@ -11,7 +11,7 @@ import { MARKER, PLACE, sealedFixture, secretKey, secretOf } from './fixture.ts'
 type Secret = KubeObject & { data: Record<string, string>; metadata: { resourceVersion: string } };
 const ENCODED = btoa(MARKER);
 
-test('the store has a Secret encrypted, and every verb works on it; other objects are stored as ever', async (t) => {
+test('a Secret is stored encrypted and every verb works on it, while other kinds are stored in plain text', async (t) => {
   const { run, admin, begin, create, raw, replica } = sealedFixture();
   await begin();
   const watch = await run(admin.watch<Secret>(SECRETS, { namespace: 'default' }));
@@ -53,7 +53,7 @@ test('reading a Secret keeps no old version of it in memory once the store has d
     versions.push(new WeakRef(replica.store.get(secretKey('db')) as object));
   }
   replica.compact(replica.store.revision);
-  // The target of a WeakRef lives to the end of the turn.
+  // The target of a WeakRef stays alive until the end of the event-loop turn.
   await new Promise<void>((resolve) => void setImmediate(resolve));
   collect();
   const held = versions.filter((version) => version.deref() !== undefined).length;
@@ -61,17 +61,17 @@ test('reading a Secret keeps no old version of it in memory once the store has d
   t.is((await run(admin.get<Secret>(SECRETS, 'db', PLACE))).data['round'], btoa('49'));
 });
 
-test('a Secret that a new cluster gets before its first key waits for it', async (t) => {
+test('a Secret created before a new cluster has its first encryption key is never stored in plain text', async (t) => {
   const { create, begin, raw, setVersion, world } = sealedFixture();
   setVersion(1);
   const created = create();
   void begin();
   world.after(500, () => setVersion(3));
-  await created.catch(() => undefined); // its namespace may come later
+  await created.catch(() => undefined); // The create may fail, because its namespace may be created later.
   t.false(raw().includes('password'));
 });
 
-test('rotation: a new leader finishes what another began, and the old key is dropped when the history is over', async (t) => {
+test('a new leader finishes an interrupted key rotation, and the old key is dropped once the history is compacted', async (t) => {
   const fixture = sealedFixture();
   const { run, begin, create, sealing, report, replica, raw, admin, make } = fixture;
   await begin();
@@ -82,7 +82,7 @@ test('rotation: a new leader finishes what another began, and the old key is dro
 
   await run(sealing.orders.give({ action: 'rotate' }));
   let half = await report();
-  // 150 objects are more than one lot.
+  // 150 objects need more than one batch.
   while (half.resources[0]!.right === 0) {
     await fixture.runFor(10);
     half = await report();
@@ -97,7 +97,7 @@ test('rotation: a new leader finishes what another began, and the old key is dro
   await fixture.runFor(10_000);
   t.like(await report(), { state: 'waiting for history', resources: [{ right: 150, other: 0 }] });
   t.not(raw('s7'), oldForm);
-  // Others write, and the history moves on.
+  // Make another write, so that the old history can be compacted.
   await run(admin.create(CONFIG_MAPS, { ...secretOf('x'), kind: 'ConfigMap', data: {} } as KubeObject));
   replica.compact(replica.store.revision);
   await fixture.runFor(10_000);
@@ -109,7 +109,7 @@ test('rotation: a new leader finishes what another began, and the old key is dro
   next.keeper.stop();
 });
 
-test('an older cluster: nothing is encrypted before all members can read it, then everything is', async (t) => {
+test('an older cluster encrypts nothing until all members support encryption, and then encrypts everything', async (t) => {
   const fixture = sealedFixture({ isNew: false });
   const { sealing, begin, create, raw, setVersion, report, run } = fixture;
   setVersion(2);
@@ -128,7 +128,7 @@ test('an older cluster: nothing is encrypted before all members can read it, the
   sealing.keeper.stop();
 });
 
-test('a node that is behind stores nothing in clear, and uses no key that was replaced', async (t) => {
+test('a lagging node never stores a Secret in plain text or with a replaced key', async (t) => {
   const fixture = sealedFixture({ isNew: false });
   const { sealing, begin, create, raw, setVersion, replica, report, run } = fixture;
   setVersion(2);
@@ -136,7 +136,7 @@ test('a node that is behind stores nothing in clear, and uses no key that was re
   setVersion(3);
   replica.lag();
   fixture.make().keeper.start(1);
-  // Its own view does not have the key yet; the write fails on its condition and is planned again.
+  // The node's own view does not have the key yet, so the write fails its condition and is planned again.
   replica.interfere(() => fixture.runFor(0).then(() => undefined));
   await fixture.runFor(6000);
   await create();
@@ -148,7 +148,7 @@ test('a node that is behind stores nothing in clear, and uses no key that was re
   t.false(raw('later').includes(key!.id));
 });
 
-test('include: what a node that is behind still writes in clear is encrypted within seconds', async (t) => {
+test('after a resource is included in encryption, plain text that a lagging node still writes is encrypted within seconds', async (t) => {
   const { sealing, begin, replica, run, report, ...fixture } = sealedFixture();
   await begin();
   await run(sealing.orders.give({ action: 'include', resource: 'configmaps' }));
@@ -168,7 +168,7 @@ test('include: what a node that is behind still writes in clear is encrypted wit
   t.is((await report()).state, 'done', 'the looks come to an end');
 });
 
-test('what cannot be read is named, does not hide the others, and can be removed', async (t) => {
+test('an undecryptable Secret is reported by name, does not hide other Secrets, and can be deleted', async (t) => {
   const { begin, create, replica, run, admin, report, lines, sealing } = sealedFixture();
   await begin();
   for (const name of ['a', 'b', 'c']) await create(name, name);
@@ -177,7 +177,7 @@ test('what cannot be read is named, does not hide the others, and can be removed
     head: bytes(name).slice(0, 9),
     tail: bytes(name).slice(9 + String(replica.store.get(secretKey(name))!.modRevision).length),
   });
-  // The value of another Secret, and one with a wrong byte.
+  // Corrupt two Secrets: one gets another Secret's value, and one gets a wrong byte.
   const swapped = halves('a');
   const damaged = halves('c');
   damaged.tail[20]! ^= 1;
@@ -203,7 +203,7 @@ test('what cannot be read is named, does not hide the others, and can be removed
   t.deepEqual((await report()).unreadable, ['secrets/default/b']);
 });
 
-test('a node with the key of another cluster reads no Secret, and everything else', async (t) => {
+test("a node with another cluster's key can read no Secret, but can read all other objects", async (t) => {
   const { begin, create, make, registryOf, run, admin } = sealedFixture();
   await begin();
   await create();
@@ -212,7 +212,7 @@ test('a node with the key of another cluster reads no Secret, and everything els
   t.is((await run(other.list(CONFIG_MAPS))).items.length, 0);
 });
 
-test('off: everything is in clear again, and only then may an older program read it; on and include begin again', async (t) => {
+test('turning encryption off decrypts everything before older releases are allowed again, and it can be turned back on', async (t) => {
   const fixture = sealedFixture();
   const { begin, create, sealing, raw, replica, run, report, admin } = fixture;
   await begin();
@@ -239,7 +239,7 @@ test('off: everything is in clear again, and only then may an older program read
   t.false(raw().includes(ENCODED));
 });
 
-test('off: an older program is kept out while a value is still encrypted that nobody can read', async (t) => {
+test('with encryption off, older releases stay blocked while an undecryptable value remains', async (t) => {
   const fixture = sealedFixture();
   const { begin, create, sealing, replica, run, report } = fixture;
   await begin();
@@ -258,7 +258,7 @@ test('off: an older program is kept out while a value is still encrypted that no
   t.is(replica.store.get(SEALED_KEY), undefined);
 });
 
-test('nothing is encrypted again while the cluster has a version for older programs', async (t) => {
+test("encryption cannot be turned on while the cluster's command version allows older releases", async (t) => {
   const { begin, create, sealing, raw, replica, run, runFor, setVersion } = sealedFixture();
   await begin();
   await run(sealing.orders.give({ action: 'off' }));
@@ -271,7 +271,7 @@ test('nothing is encrypted again while the cluster has a version for older progr
   t.is(replica.store.get(SEALED_KEY), undefined);
 });
 
-test('two operators at the same time: one is told to try again', async (t) => {
+test("an encryption command that races with another operator's change fails with SEALING_BUSY", async (t) => {
   const { begin, sealing, replica, run } = sealedFixture();
   await begin();
   replica.interfere(async () => {

@@ -1,4 +1,7 @@
-/** A registry over an encrypted store, in virtual time, with everything that a leader's keeper needs. */
+/**
+ * Test fixture: a registry over an encrypted store in virtual time, with everything that the leader's re-encryption
+ * loop needs.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';

@@ -1,4 +1,4 @@
-/** Tokens of an OpenID issuer, which is a server of this test on the loopback. */
+/** Tests of OIDC tokens. The issuer is a loopback server that the test runs. */
 import { constants, createPublicKey, generateKeyPairSync, sign, type KeyObject } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
@@ -66,7 +66,7 @@ async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
 
 const userOf = (found: Judgement): string => (found.ok ? found.identity.user : found.why);
 
-test('the user and the groups are those of the claims, with their prefixes', async (t) => {
+test("an OIDC token's user and groups come from its claims, with the configured prefixes", async (t) => {
   const named = { usernamePrefix: 'corp:', groupsClaim: 'roles', groupsPrefix: 'corp:' };
   const b = await bench(t, named);
   const found = await b.judge(signed(ONE, b.claims({ roles: ['dev', 'ops'], aud: ['other', 'kontiki'] })));
@@ -86,7 +86,7 @@ for (const [alg, pair, options] of [
     { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: 32 },
   ],
 ] as const)
-  test(`a token signed with ${alg} is accepted, also when the issuer lists a key of another type first`, async (t) => {
+  test(`an OIDC token signed with ${alg} is accepted, even when the issuer lists a key of another type first`, async (t) => {
     const b = await bench(t, { signingAlgorithms: [alg] });
     b.published.keys = [{ kty: 'oct', k: 'c2VjcmV0' }, TWO.jwk, pair.publicKey.export({ format: 'jwk' })];
     const text = `${part({ alg })}.${part(b.claims())}`;
@@ -125,20 +125,20 @@ for (const [what, claims, head, why, settings] of refusals) {
   });
 }
 
-test('a signature by another key is refused, and so are changed claims', async (t) => {
+test('an OIDC token is rejected when another key signed it or its claims were changed', async (t) => {
   const b = await bench(t);
   t.regex(userOf(await b.judge(signed({ ...TWO, kid: 'one' }, b.claims()))), /no known key/);
   const [head, , signature] = signed(ONE, b.claims()).split('.');
   t.regex(userOf(await b.judge(`${head}.${part(b.claims({ sub: 'root' }))}.${signature}`)), /no known key/);
 });
 
-test("no issuer gives the cluster's own groups", async (t) => {
+test("an OIDC token cannot grant the cluster's own groups, such as system:masters", async (t) => {
   const b = await bench(t, { groupsClaim: 'groups' });
   const found = await b.judge(signed(ONE, b.claims({ groups: ['system:masters', 'dev'] })));
   t.like(found, { ok: true, identity: { groups: ['dev', 'system:authenticated'] } });
 });
 
-test('known keys are good while the issuer is away; a new one is fetched, but not at the pace of those who ask', async (t) => {
+test('cached OIDC keys work while the issuer is down, and unknown keys trigger only rate-limited fetches', async (t) => {
   const b = await bench(t);
   t.true((await b.judge(signed(ONE, b.claims()))).ok);
   b.published.keys = [TWO.jwk];
@@ -153,7 +153,7 @@ test('known keys are good while the issuer is away; a new one is fetched, but no
   for (let i = 0; i < 3; i += 1) t.true((await b.judge(signed(TWO, b.claims()))).ok);
 });
 
-test('an issuer may replace a key that has no id', async (t) => {
+test('an OIDC issuer can rotate a key that has no key id', async (t) => {
   const b = await bench(t);
   const nameless = ({ jwk }: Key): object => ({ ...jwk, kid: undefined });
   const token = (key: Key): string => signed(key, b.claims(), { kid: undefined });
