@@ -1,4 +1,6 @@
-/** A minute in the life of a cluster in which an object of every kind that has an actor is made, changed and ended. */
+/**
+ * Simulates one minute of a cluster in which an object of every kind that has an actor is created, changed and deleted.
+ */
 import { formatMicroTime, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { TransitionHandler } from '#actors/controllers/actor-host.ts';
@@ -12,10 +14,13 @@ import { controlPlane, holding, type ControlPlane } from './control-plane.ts';
 const CONFIG = { nodeMonitorGraceMs: 5_000, podEvictionMs: 5_000, sweepMs: 5_000 };
 const namespace = 'default';
 const WORK_MS = 6_000;
-/** Long enough for eviction, for the wait of a new leader before it, and for the minute of the CronJob. */
+/** How long the run continues: enough for Pod eviction, a new leader's wait before it, and the CronJob's minute. */
 const END_MS = 56_000;
 
-/** On n1: what becomes of a Pod on a node that dies depends on what comes first. */
+/**
+ * Builds a Pod spec that is pinned to n1, because the outcome for a Pod on the dying node would depend on the order of
+ * events.
+ */
 const podSpec = (image = 'old') => ({ nodeSelector: { alive: 'yes' }, containers: [{ name: 'c', image }] });
 const workload = (app: string, spec: object = {}, image?: string) => ({
   selector: { matchLabels: { app } },
@@ -25,7 +30,7 @@ const workload = (app: string, spec: object = {}, image?: string) => ({
 const job = { template: { spec: { ...podSpec(), restartPolicy: 'Never' } } };
 const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } }, storageClassName: '' };
 
-/** `group/version plural`, and the object. */
+/** The objects to create, each with its resource as `group/version plural`. */
 const OBJECTS: readonly [string, KubeObject & Record<string, unknown>][] = [
   ['v1 namespaces', { kind: 'Namespace', metadata: { name: 'old' } }],
   ['v1 configmaps', { kind: 'ConfigMap', metadata: { name: 'left', namespace: 'old' } }],
@@ -79,12 +84,13 @@ function resourceOf(text: string): { resource: ResourceRef; apiVersion: string }
   return { resource: { group, version, resource }, apiVersion };
 }
 
-/** What the cluster is at the end, without names, addresses and times that are drawn anew in each run. */
+/** The cluster's final state, without the names, addresses and times that differ between runs. */
 export type EndState = Record<string, unknown>;
 
 /**
- * `endsLeader` is asked at every transition of every actor whether the leader dies there; the next one takes over at once,
- * and knows only what is stored. `disturb` may hold copies of the leader back (`plane.behind`), from before the first one.
+ * Runs the scenario. `endsLeader` is called at every transition of every actor and decides whether the leader dies
+ * there. The next leader takes over at once and has only the stored state. `disturb` may delay the leader's caches
+ * (`plane.behind`), starting before the first leader.
  */
 export async function liveThrough(
   endsLeader: (of: Parameters<TransitionHandler>[0]) => boolean,
@@ -142,7 +148,7 @@ export async function liveThrough(
   return { end, leaders: term };
 }
 
-/** n1 lives; n2 is heard of once and never again. */
+/** Simulates two nodes: n1 keeps sending heartbeats, and n2 reports only once. */
 async function keepNodes({ admin, clock, run }: ControlPlane): Promise<void> {
   for (const name of ['n1', 'n2']) {
     const now = formatTime(clock.wallMs());
@@ -161,7 +167,7 @@ async function keepNodes({ admin, clock, run }: ControlPlane): Promise<void> {
   beat();
 }
 
-/** Pods of Jobs end well, a moment after they run. */
+/** Marks each Job Pod as succeeded shortly after it starts running. */
 function finishJobs({ admin, clock, log }: ControlPlane): void {
   const random = createSimRandom(createPrng(9));
   const pods = createInformer<Pod>({ client: admin, clock, log, random, resource: PODS });
@@ -169,7 +175,7 @@ function finishJobs({ admin, clock, log }: ControlPlane): void {
     if (type === 'DELETED' || status?.phase !== 'Running' || metadata.ownerReferences?.[0]?.kind !== 'Job') return;
     const body = { metadata: { uid: metadata.uid }, status: { phase: 'Succeeded', conditions: [] } };
     const options = { namespace, subresource: 'status' };
-    // It may be deleted by then.
+    // The Pod may have been deleted by then.
     const finish = () =>
       admin.patch(PODS, metadata.name ?? '', { type: 'merge', body }, options).catch(() => undefined);
     clock.after(200, () => void finish());
@@ -188,10 +194,10 @@ async function endStateOf(admin: Client, run: ControlPlane['run']): Promise<EndS
   return end;
 }
 
-/** Drawn anew in each run, or dependent on when a leader died. */
+/** Matches the fields that differ between runs or depend on when a leader died. */
 const PASSING =
   /Time|uid|^resourceVersion$|^podIPs?$|^clusterIPs?$|^addresses$|^targetRef$|^conditions$|^collisionCount$/i;
-/** What nobody changes but the test. */
+/** Matches the fields that only the test itself changes. */
 const FIXED = /^(apiVersion|kind|data|selector|nodeInfo|nodeSelector|affinity|tolerations|jobTemplate|updateStrategy)$/;
 
 function summaryOf(object: KubeObject): string {

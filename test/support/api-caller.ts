@@ -1,4 +1,7 @@
-/** Requests to an API server on loopback over connections that stay open, for loads: nothing is repeated, and nothing throws. */
+/**
+ * A client for load tests that sends requests to a loopback API server over persistent connections. It never retries
+ * and never throws.
+ */
 import { Agent, request } from 'node:https';
 
 const TIMEOUT_MS = 70_000;
@@ -6,24 +9,24 @@ const TIMEOUT_MS = 70_000;
 export interface Caller {
   port: number;
   ca: Uint8Array;
-  /** A token, or a client certificate. */
+  /** The credentials: a token or a client certificate. */
   as: { token: string } | { cert: Uint8Array; key: Uint8Array };
   headers?: Record<string, string | string[]>;
-  /** Bodies of successful answers are read and thrown away. */
+  /** Whether the bodies of successful responses are read and discarded. */
   dropsAnswers?: boolean;
 }
 
 export interface Called {
-  /** 0 if no answer came. */
+  /** The HTTP status, or 0 if there was no response. */
   status: number;
   text: string;
   ms: number;
 }
 
 export interface ApiCaller {
-  /** A body is JSON, or its bytes. A PATCH is a merge patch. */
+  /** Sends a request. The body is a JSON value or its encoded bytes. A PATCH is a merge patch. */
   call: (method: string, path: string, body?: object) => Promise<Called>;
-  /** The same for a request that must succeed. */
+  /** Like `call`, for a request that must succeed. */
   must: <T>(method: string, path: string, body?: object) => Promise<T>;
   close: () => void;
 }

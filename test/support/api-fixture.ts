@@ -1,4 +1,7 @@
-/** A registry and its server over a memory replica, in virtual time, with the first namespaces made. */
+/**
+ * Test fixture: a registry and its server over an in-memory replica, in virtual time, with the default namespaces
+ * created.
+ */
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
@@ -24,7 +27,7 @@ export interface ApiFixture {
   registry: Registry;
   admin: Client;
   log: ReturnType<typeof createSimLog>;
-  /** Let virtual time run until it settles. */
+  /** Runs virtual time until the promise settles. */
   run: <T>(promise: Promise<T>) => Promise<T>;
 }
 
@@ -39,7 +42,10 @@ export async function apiFixture(options: Options = {}, config: Partial<Registry
   return fixture;
 }
 
-/** How the first namespaces are written. Thousands of tests begin with them, so a process plans them once. */
+/**
+ * The cached transactions that create the default namespaces. Thousands of tests start with them, so each process
+ * computes them once.
+ */
 let firstWrites: Promise<Transaction[]> | undefined;
 
 async function namespacesWritten(): Promise<Transaction[]> {
@@ -54,12 +60,12 @@ async function namespacesWritten(): Promise<Transaction[]> {
   return written;
 }
 
-/** Another seed gives other uids. */
+/** Builds a fixture without any objects. A different seed gives different uids. */
 function emptyFixture(options: Options, config: Partial<RegistryConfig>, seed: number): ApiFixture {
   const world = createWorld();
   const clock = world.clock();
   const log = createSimLog(clock, ({ message, fields }) => {
-    // The program goes on from it; a test does not.
+    // The product continues after an impossible transition, but a test must fail.
     if (message === IMPOSSIBLE_TRANSITION) void Promise.reject(new Error(`${message}: ${JSON.stringify(fields)}`));
   });
   const replica = memoryReplica();

@@ -1,4 +1,4 @@
-/** Objects of served kinds for tests, as the registry hands them to validation. */
+/** Builds test objects of served kinds, in the form in which the registry passes them to validation. */
 import { decodeObject } from '#src/api/decode.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
 import { kindOf, type Kind } from '#src/api/kinds.ts';
@@ -12,7 +12,10 @@ export function kindNamed(apiVersion: string, kind: string): Kind {
   return found;
 }
 
-/** Decoded strictly and defaulted, called `x`, in `default` where it must lie in a namespace. */
+/**
+ * Builds an object that is strictly decoded and defaulted. It is named `x` and, if its kind is namespaced, is in
+ * `default`.
+ */
 export function makeObject(kind: Kind, fields: Json): KubeObject {
   const metadata = { name: 'x', ...(kind.namespaced ? { namespace: 'default' } : {}), ...(fields['metadata'] as Json) };
   const given = { apiVersion: kind.apiVersion, kind: kind.kind, ...fields, metadata };

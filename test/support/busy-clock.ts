@@ -1,4 +1,4 @@
-/** A clock of virtual time whose thread counts as busy or idle, as a test says. */
+/** Wraps a virtual clock so that a test can set whether the event loop counts as busy or idle. */
 import type { Clock } from '#src/base/ports/clock.ts';
 
 export function busyClock(inner: Clock): { clock: Clock; setBusy: (isBusy: boolean) => void } {

@@ -1,16 +1,16 @@
-/** Archives of charts, as `helm package` makes them. */
+/** Builds chart archives in the format of `helm package`. */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { pack } from 'tar-stream';
 
-/** Helm 4, as `test/compat/clients/prepare helm` installs it. */
+/** The path of Helm 4, as installed by `test/compat/clients/prepare helm`. */
 export const HELM = [fileURLToPath(new URL('../../.cache/clients/helm/helm/helm', import.meta.url))].find(existsSync);
 
-/** By their paths inside of the chart. */
+/** The files of a chart, keyed by their path inside the chart. */
 export type ChartFiles = Readonly<Record<string, string | Buffer>>;
 
-/** Reads files from one text, in which `-- PATH --` stands before each. */
+/** Splits one text into files, each introduced by a line `-- PATH --`. */
 export function filesOf(text: string): ChartFiles {
   const parts = text.split(/^-- (.+) --\n/m).slice(1);
   return Object.fromEntries(parts.flatMap((path, at) => (at % 2 === 0 ? [[path, parts[at + 1] ?? '']] : [])));

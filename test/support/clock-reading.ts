@@ -1,4 +1,4 @@
 import type { ClockReading } from '#src/base/stored-time.ts';
 
-/** A reading of a clock that has never jumped. */
+/** Returns the reading of a clock that has never jumped. */
 export const steadyAt = (nowMs: number): ClockReading => ({ nowMs, steadyMs: Infinity });

@@ -1,6 +1,6 @@
 /**
- * Carries out commands of `kontiki` one after another for the tests of a lab (quick-commands.ts), with a process of its own for none of them: to
- * load the program takes ten times as long as most commands.
+ * Runs `kontiki` commands for a lab's tests (quick-commands.ts) in this one process instead of one process each,
+ * because loading the program takes ten times as long as most commands.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ export interface Answered extends Output {
   id: number;
 }
 
-/** What each command prints: several may run at once. */
+/** The output of each running command, kept separately because several may run at once. */
 const printing = new AsyncLocalStorage<Output>();
 for (const name of ['stdout', 'stderr'] as const) {
   const write = (chunk: string | Uint8Array, ...others: unknown[]): boolean => {
@@ -30,7 +30,7 @@ for (const name of ['stdout', 'stderr'] as const) {
   process[name].write = write;
 }
 
-// As src/main.ts does.
+// Choose between the bundle and the sources in the same way as src/main.ts.
 const folder = joinedFolder();
 const program = folder === undefined ? '#src/cli/cli.ts' : pathToFileURL(join(folder, 'cli.js')).href;
 const { main } = (await import(program)) as { main: typeof Main };

@@ -1,4 +1,4 @@
-/** The text of docs/reference/commands.md: what `--help` tells of each command, with its example. */
+/** Generates the text of docs/reference/commands.md: each command's `--help` text with its example. */
 import { wrapped } from '#src/api/effects/page.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { EXAMPLES } from '#src/cli/examples.ts';
@@ -6,7 +6,7 @@ import { flagLines, type Form } from '#src/cli/help.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG } from '#src/cli/usage.ts';
 import { FLAGS as WHY_FLAGS } from '#src/cli/commands/why.ts';
 
-/** Told once, at the top. */
+/** The common flags, which are documented once at the top of the page. */
 const COMMON: FlagTable = { data: DATA_FLAG, json: JSON_FLAG, kubeconfig: WHY_FLAGS.kubeconfig };
 
 const INTRODUCTION = `# Commands
@@ -30,7 +30,7 @@ function ownFlags({ flags }: Form): string {
   ).join('\n');
 }
 
-/** Ways to call a command that take the same flags stand together. */
+/** Formats a command's usage, grouping the forms that take the same flags. */
 function usageOf(command: string, forms: readonly Form[]): string {
   const alike = Map.groupBy(forms, (form) =>
     [ownFlags(form), ...(form.notes ?? [])].filter((part) => part !== '').join('\n\n'),
@@ -54,7 +54,7 @@ export async function commandsPage(): Promise<string> {
     return [
       `## ${name}`,
       wrapped([first, ...(about === undefined ? [] : [about])].join(' ')),
-      // The example shows as much.
+      // Omit a usage line that has no arguments, because the example already shows it.
       ...(usage === `kontiki ${name}` ? [] : [told]),
       `\`\`\`\n${text.trim()}\n\`\`\``,
     ].join('\n\n');

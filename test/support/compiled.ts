@@ -1,7 +1,13 @@
-/** Modules that were compiled once, for programs of other users, too: reading and compiling them is most of what a node's start costs. */
+/**
+ * Shares Node's compile cache with programs that run as other users, because reading and compiling modules is most of a
+ * node's startup cost.
+ */
 import { chmodSync, mkdirSync } from 'node:fs';
 
-/** Each user has a folder of its own in the directory of the whole run (ava.config.js), and needs the right to make it. */
+/**
+ * Makes the test run's compile cache directory (ava.config.js) usable by other users, each of whom must be able to
+ * create their own subfolder.
+ */
 export function shareCompiled(): void {
   const directory = process.env['NODE_COMPILE_CACHE'];
   if (directory === undefined) return;

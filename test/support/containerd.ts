@@ -1,4 +1,4 @@
-/** A containerd of the tests' own, with its own root and socket. Needs root. */
+/** Starts a private containerd for tests, with its own root and socket. Needs root. */
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,10 @@ export interface Containerd {
   stop(): Promise<void>;
 }
 
-/** `beside`: how to start a program where this engine is to run; absent: on the network of the machine. */
+/**
+ * Starts containerd. `beside` wraps a command so that it runs in the engine's network namespace; by default the engine
+ * uses the host's network.
+ */
 export async function startContainerd(
   beside: (program: string, args: string[]) => [string, string[]] = (program, args) => [program, args],
 ): Promise<Containerd> {
@@ -41,7 +44,7 @@ state = "${at('state')}"
     stdio: ['ignore', log, log],
   });
   const ended = new Promise<void>((resolve) => void child.once('close', () => resolve()));
-  // A test file of which no test was chosen runs no hooks.
+  // Kill the child on exit, because AVA runs no hooks for a test file in which no test was selected.
   process.once('exit', () => child.kill());
   for (const end = Date.now() + 60_000; !existsSync(at('s')) && Date.now() < end;)
     await new Promise((resolve) => setTimeout(resolve, 20));

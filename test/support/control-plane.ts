@@ -1,4 +1,7 @@
-/** The registry over a memory replica with the control loops and a kubelet that only says "Running": for tests of loops. */
+/**
+ * Test fixture for controllers: the registry over an in-memory replica, the control loops, and a fake kubelet that only
+ * reports Pods as Running.
+ */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import {
@@ -19,9 +22,12 @@ export interface ControlPlane extends ApiFixture {
   controllers: Controllers;
   /** Lets virtual time pass. */
   pass: (ms: number) => Promise<void>;
-  /** Bound Pods become Running and Ready after this long; undefined: never. Deleted ones end after it, too. */
+  /**
+   * The fake kubelet's settings. Bound Pods become Running and Ready after `readyAfterMs`, or never if it is undefined.
+   * Deleted Pods are removed after the same delay.
+   */
   kubelet: { readyAfterMs: number | undefined; accepts: (pod: Pod) => boolean };
-  /** The controllers' copies of these resources stand still, as while a long list is taken over. */
+  /** The resources whose controller caches are frozen, as they would be while a long list is being loaded. */
   behind: Set<string>;
 }
 
@@ -64,7 +70,7 @@ export async function controlPlane(
 
 const HELD_MS = 100;
 
-/** Its watches of these resources give nothing while they are in the set. */
+/** Wraps a client so that its watches of the resources in `behind` deliver no events while those are in the set. */
 export function holding(client: Client, behind: ReadonlySet<string>, clock: Clock): Client {
   return {
     ...client,
@@ -105,7 +111,7 @@ function playKubelet(fixture: ApiFixture, kubelet: ControlPlane['kubelet']): voi
     const begun =
       pod.status?.phase !== 'Running' && (previous === undefined || previous.spec?.nodeName !== pod.spec?.nodeName);
     if (!ending && !begun) return;
-    // A Pod that vanished or changed meanwhile is not this test kubelet's concern.
+    // Ignore errors from a Pod that was deleted or changed in the meantime.
     clock.after(kubelet.readyAfterMs, () => void act(pod).catch(() => undefined));
   });
   pods.start();

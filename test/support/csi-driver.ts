@@ -1,6 +1,7 @@
 /**
- * A small CSI driver: the calls of the protocol with their rules (idempotent, staged before published), and a record of them. It is
- * asked in memory, or over its real sockets (`serveDriver`), where a volume is a directory and a mount a link to it.
+ * A small CSI driver for tests. It implements the protocol's calls with their rules (idempotent, staged before
+ * published) and records them. It is called in memory, or over real sockets (`serveDriver`), where a volume is a
+ * directory and a mount is a symlink to it.
  */
 import {
   Server,
@@ -37,30 +38,30 @@ const refuse = (code: number, details: string): never => {
 
 export class TestDriver {
   readonly name: string;
-  /** Bytes by id. */
+  /** The size of each volume in bytes, keyed by id. */
   readonly volumes = new Map<string, number>();
-  /** What is on a volume or a snapshot, by id. */
+  /** The content of each volume or snapshot, keyed by id. */
   readonly data = new Map<string, string>();
-  /** By id. */
+  /** The snapshots, keyed by id. */
   readonly snapshots = new Map<string, { volume: string; bytes: number; isReady: boolean }>();
-  /** Snapshots are ready when they are asked for again. */
+  /** Whether a snapshot becomes ready only when it is requested a second time. */
   isSlow = false;
   readonly attached = new Set<string>();
   readonly staged = new Set<string>();
-  /** Volume by target path. */
+  /** The id of the volume published at each target path. */
   readonly published = new Map<string, string>();
-  /** What is mounted at each target path. */
+  /** The file system that is mounted at each target path. */
   readonly fileSystems = new Map<string, string>();
   #mounts = 0;
   readonly calls: string[] = [];
-  /** By call: those that came with the last one. */
+  /** The secrets of the last request, keyed by method. */
   readonly secrets = new Map<string, unknown>();
-  /** By call: the last one. */
+  /** The last request, keyed by method. */
   readonly requests = new Map<string, Request>();
   volumesMax = 0;
-  /** Calls that are never answered. */
+  /** Selects the calls that never get a response. */
   hangs: (method: string, request: Request) => boolean = () => false;
-  /** Where volumes are directories; undefined: in memory alone. */
+  /** The directory in which volumes are stored, or undefined to keep them only in memory. */
   directory: string | undefined;
 
   constructor(name: string) {
@@ -181,7 +182,7 @@ export class TestDriver {
   }
 }
 
-/** The port, with drivers in this process and a folder in memory that outlives the node. */
+/** Implements the `Plugins` port with in-process drivers and an in-memory state folder that outlives the node. */
 export function memoryPlugins(drivers: readonly TestDriver[]): (clock: NodeClock) => Plugins {
   const notes = new Map<string, string>();
   return (clock) => ({
@@ -225,7 +226,7 @@ export function memoryPlugins(drivers: readonly TestDriver[]): (clock: NodeClock
   });
 }
 
-/** On real sockets below `directory`, with a registrar as node-driver-registrar is one. */
+/** Serves a driver on real sockets under `directory`, with a registration socket like that of node-driver-registrar. */
 export async function serveDriver(
   driver: TestDriver,
   directory: string,

@@ -1,4 +1,4 @@
-/** Nodes, the real scheduler and control loops in virtual time, and one DaemonSet `d` to look at. */
+/** Test fixture: Nodes, the real scheduler and control loops in virtual time, and one DaemonSet `d` under test. */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
@@ -59,7 +59,7 @@ export class DaemonLab {
     return (await this.plane.run(this.plane.admin.list<Pod>(PODS, place))).items;
   }
 
-  /** `node image`, sorted; those on their way out are left out. */
+  /** Returns each Pod as `node image`, sorted, without terminating Pods. */
   async spread(): Promise<string[]> {
     return (await this.pods())
       .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
@@ -80,7 +80,7 @@ export class DaemonLab {
 }
 
 export async function daemonLab(nodes: string[]): Promise<DaemonLab> {
-  // Nobody sends heartbeats here.
+  // Use a long grace period, because no node sends heartbeats here.
   const plane = await controlPlane({ nodeMonitorGraceMs: 86_400_000 });
   plane.kubelet.accepts = ({ spec, metadata }) =>
     spec?.nodeName !== undefined || metadata.deletionTimestamp !== undefined;

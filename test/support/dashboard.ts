@@ -1,27 +1,33 @@
-/** The dashboard of a lab's cluster in Chromium, signed in by `kontiki ui`. */
+/** Opens the dashboard of a lab's cluster in Chromium, signed in through `kontiki ui`. */
 import { existsSync } from 'node:fs';
 import { chromium, type Browser, type BrowserContextOptions, type Page } from 'playwright-core';
 import { createPageFiles } from '#src/host/dashboard-files.ts';
 import { createLab, type Lab } from './lab.ts';
 
-/** The first one has no windows, tabs and menus to draw: tests of pages take a quarter less processor time with it. */
+/**
+ * The path of Chromium. The headless shell is preferred: it draws no windows, tabs or menus, which saves page tests a
+ * quarter of their CPU time.
+ */
 export const CHROMIUM = [
   '/usr/lib/chromium/chromium-headless-shell',
   '/usr/bin/chromium',
   '/usr/bin/chromium-browser',
   '/usr/bin/google-chrome',
 ].find((path) => existsSync(path));
-/** No test looks at graphics. */
+/** Launches Chromium without a GPU, because no test checks graphics. */
 export const launchBrowser = (...args: string[]): Promise<Browser> =>
   chromium.launch({ executablePath: CHROMIUM ?? '', args: ['--no-sandbox', '--disable-gpu', ...args] });
 
-/** On a quiet machine everything takes a tenth of this. */
+/** The timeout for page actions. On an idle machine everything takes a tenth of this. */
 const PATIENCE_MS = 30_000;
 const SIZE = { width: 1280, height: 800 };
 
-/** The browser has to reach the nodes, so they are in this host's network, as a user who may change nothing there. */
+/**
+ * Starts a cluster and a browser. The browser must reach the nodes, so they run in this host's network, as an
+ * unprivileged user who cannot change that network.
+ */
 export async function dashboardLab(nodes: number): Promise<{ lab: Lab; browser: Browser; close(): Promise<void> }> {
-  // That user may not write into the checkout, and would build the page anew.
+  // Build the page now. The unprivileged user cannot write into the checkout and would otherwise build it again.
   await createPageFiles().read('index.html', { brotli: false });
   const lab = await createLab({ runtime: 'process', nodes, user: 'nobody', hostNetwork: true, telemetry: true });
   const browser = await launchBrowser();
@@ -46,7 +52,7 @@ export async function openDashboard(
   return page;
 }
 
-/** Goes to a view by its address, as a link does. */
+/** Navigates to a view by its URL hash, as a link does. */
 export const goTo = async (page: Page, hash: string): Promise<void> => {
   const { origin, pathname } = new URL(page.url());
   await page.goto(origin + pathname + hash);

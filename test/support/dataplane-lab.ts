@@ -1,7 +1,7 @@
 /**
- * Run by dataplane.test.ts inside a network namespace of its own: two Pods (sleeping holders of
- * a namespace, each with a web server that says its name), one Service, real veths and nftables.
- * Prints one JSON line of what was seen.
+ * Run by dataplane.test.ts in its own network namespace. It sets up two Pods (sleeping processes that hold a network
+ * namespace, each with a web server that responds with its name), one Service, real veths and nftables.
+ * Prints one JSON line with its observations.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -20,7 +20,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 
 const quiet = createLog({ write: () => undefined });
 const SERVER = `const u=require('node:dgram').createSocket('udp6',(_,r)=>u.send(process.argv[1],r.port,r.address)).bind(8080);require('node:http').createServer((q,s)=>s.end(process.argv[1]+' '+q.socket.remoteAddress)).listen(8080,()=>console.log('up'))`;
-/** So many requests, one after the other, each over a connection of its own; a line for each. */
+/** A script that sends `count` requests in sequence, each on its own connection, and prints a line for each. */
 const ASK = `
 const [, url, count, timeout] = process.argv;
 const ask = () => new Promise((done) => require('node:http').get(url, { timeout: Number(timeout), agent: false }, (response) => {
@@ -61,7 +61,10 @@ async function ask(url: string, pid?: number, count = 1, timeoutMs = 30_000): Pr
   return text.trim();
 }
 
-/** To a port where nobody listens: who is let through is refused. */
+/**
+ * Connects from a Pod to a port where nothing listens. "Connection refused" therefore shows that the packet was let
+ * through.
+ */
 async function connect(host: string, pid: number, port = 9): Promise<string> {
   const script = `require('node:net').connect({host:'${host}',port:${port}}).on('error',(e)=>{console.log(e.code);process.exit()});
     setTimeout(()=>{console.log('TIMEOUT');process.exit()},700)`;
@@ -69,7 +72,7 @@ async function connect(host: string, pid: number, port = 9): Promise<string> {
   return (await run(findProgram('nsenter') ?? '', inside)).trim();
 }
 
-/** What a Pod hears that asks for names where nobody listens. */
+/** Returns the result of a Pod's DNS query to an address where nothing listens. */
 async function askNobody(host: string, pid: number): Promise<string> {
   const script = `const say = (what) => { console.log(what); process.exit(); };
     const socket = require('node:dgram').createSocket('udp4').on('error', (error) => say(error.code));
@@ -78,7 +81,9 @@ async function askNobody(host: string, pid: number): Promise<string> {
   return (await run(findProgram('nsenter') ?? '', inside)).trim();
 }
 
-/** What becomes of a connection to a Service when an answer comes of whose connection the kernel knows nothing. */
+/**
+ * Returns what happens to a connection to a Service when a reply arrives for which the kernel has no conntrack entry.
+ */
 async function stray(service: ServicePort, from: number, to: number): Promise<string> {
   const conntrack = findProgram('conntrack');
   if (conntrack === undefined) return 'quiet';
@@ -120,8 +125,8 @@ async function stray(service: ServicePort, from: number, to: number): Promise<st
 type Many = (url: string, pid?: number) => Promise<string[]>;
 
 /**
- * Who is met at its ClusterIP, then with more endpoints, then without that one, then with it again. `pods`: what begins their
- * addresses.
+ * Returns which Pod answers at the Service's ClusterIP: at first, with more endpoints, without that Pod, and with it
+ * again. `pods` is the prefix of the Pods' addresses.
  */
 async function affinity(service: ServicePort, many: Many, pid: number, pods = '10.210.0.'): Promise<string[]> {
   const [clusterIp = ''] = service.clusterIps;
@@ -148,7 +153,7 @@ async function affinity(service: ServicePort, many: Many, pid: number, pods = '1
 
 const BALANCER = '198.51.100.50';
 
-/** Policies of Local, and external addresses, from a Pod in 10.210.0.0/25 and from a client outside. */
+/** Probes the traffic policy Local and external addresses, from a Pod in 10.210.0.0/25 and from an outside client. */
 async function policies(
   service: ServicePort,
   many: Many,
@@ -182,7 +187,7 @@ async function policies(
     outside: [first],
   };
   await dataplane.applyServices([local]);
-  // So that a neighbour that has never asked for the address remembers who told of it.
+  // Enable arp_accept, so that a neighbour that never asked for the address still records the gratuitous ARP.
   await run(inside[0], [inside[1], 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/conf/eth0/arp_accept']);
   await dataplane.announce([BALANCER]);
   const neighbours = await run(inside[0], [inside[1], ip, 'neighbour', 'show', BALANCER]);
@@ -192,13 +197,13 @@ async function policies(
     await ask(`http://${BALANCER}/`, outside),
     await ask(`http://${BALANCER}:8081/`, outside),
   ];
-  // As after a reload of the machine's own firewall.
+  // Delete the table, as a reload of the machine's own firewall would.
   await run(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-announced']);
   await dataplane.announce([BALANCER]);
   balancer.push(await ask(`http://${BALANCER}:8081/`, outside));
-  // The machine has the address itself now, and asks from there.
+  // The machine now has the address itself, and sends requests from it.
   balancer.push((await ask(`http://${BALANCER}/`, undefined, 1, 2000)).split(' ')[1] ?? 'nobody');
-  // Who gives Services an address that the machine has anyway does not lose the machine.
+  // Announcing an address that the machine already has must not make the machine unreachable.
   await dataplane.announce(['198.51.100.1']);
   balancer.push(await ask('http://198.51.100.1:8081/', outside));
   machine.close();
@@ -219,16 +224,16 @@ async function policies(
     return [await ask('http://198.51.100.1:30080/', outside, 1, 2000)];
   };
   seen['hostPorts'] = await hostPorts(pid, other, outside);
-  // The client is a machine with Pods, too.
+  // Make the outside client act as another machine with Pods.
   await run(inside[0], [inside[1], ip, 'address', 'add', '10.210.9.9/32', 'dev', 'eth0']);
   await run(ip, ['route', 'add', '10.210.9.0/24', 'via', '198.51.100.7']);
   const outsideToItsPod = await meets('10.210.9.9');
   const loopbackToAnotherMachine = [await ask('http://127.0.0.1:30080/', undefined, 1, 2000)];
-  // As with Pods in the network of their node.
+  // `outsideToItself` is the case of a Pod that uses its node's host network.
   return { ...found, outsideToItsPod, loopbackToAnotherMachine, outsideToItself: await meets('198.51.100.7') };
 }
 
-/** A UDP client inside of a network: what it hears, and from where. */
+/** Sends a UDP request from inside a network namespace, and returns the reply and its source. */
 async function askUdp(host: string, port: number, pid: number): Promise<string> {
   const script = `const say = (what) => { console.log(what); process.exit(); };
     const socket = require('node:dgram').createSocket('udp4').on('message', (text, { address }) => say(text + ' ' + address));
@@ -237,7 +242,7 @@ async function askUdp(host: string, port: number, pid: number): Promise<string> 
   return (await run(findProgram('nsenter') ?? '', inside)).trim();
 }
 
-/** Ports of the machine that lead to the Pod b, at 10.210.0.3. `outside` is a client in the machine's own network. */
+/** Probes host ports that map to the Pod b at 10.210.0.3. `outside` is a client in the machine's own network. */
 async function hostPorts(a: number, b: number, outside: number): Promise<Record<string, string>> {
   const machine = '198.51.100.1';
   const known = createHostPorts(quiet, choice.hostPorts);
@@ -247,7 +252,7 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
     { ...port, protocol: 'UDP' as const },
     { ...port, protocol: 'TCP' as const, hostIp: machine, hostPort: 8089 },
   ];
-  // Of a node of this machine that has ended, as its Pod has.
+  // Install leftover rules of an exited node on this machine, whose Pod has also exited.
   const left = ports.map((one) => ({ ...one, ip: '10.210.0.77' }));
   await run(nft, ['-f', '-'], hostPortRuleset({ ...network, podCidr: '10.210.1.0/24' }, left));
   await dataplane.applyPolicies([]);
@@ -269,7 +274,8 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
   found['closedToOutsideByUdp'] = await askUdp(machine, 8088, outside);
   found['openToFriend'] = await ask(`http://${machine}:8088/`, a);
   found['closedToMachine'] = await ask(`http://${machine}:8088/`);
-  // Somebody takes the rules away: the node that carries instead lets nobody past the policy, and makes them again.
+  // Delete the rules externally. The node, which then forwards the traffic itself, must still enforce the policy and
+  // must recreate the rules.
   await run(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-10.210.0.0-ports']);
   found['closedWithoutRules'] = await ask(`http://${machine}:8088/`, outside, 1, 700);
   await dataplane.applyPolicies([{ ip: '10.210.0.3', ingress: [{ policy: 'default/friends', peers }] }]);
@@ -278,7 +284,7 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
   known.close('b');
   await known.open('c', { ip: '10.210.0.2', ports: ports.slice(0, 2) });
   found['nextPod'] = await ask(`http://${machine}:8088/`, outside);
-  // Beside the node itself, which answers names at its address among the Pods.
+  // Test a host port next to the node's own DNS server, which listens at the node's address in the Pod network.
   const resolvers = ['10.210.0.1', '127.0.0.53'].map((address) => {
     const names = createSocket('udp4').on('message', (_, from) => names.send('the node', from.port, from.address));
     return names.bind(53, address);
@@ -300,7 +306,9 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
   return { ...found, ...(await sharedMachine(outside)) };
 }
 
-/** Two nodes of a local cluster, each with a Pod that has the port 8088: the first one is this, with the Pod b. */
+/**
+ * Probes two nodes of a local cluster that each have a Pod with host port 8088. The first is this node, with the Pod b.
+ */
 async function sharedMachine(outside: number): Promise<Record<string, string>> {
   const local = { ...network, hostIp: '127.0.0.1' };
   const other = { ...local, podCidr: '10.210.1.0/24', nodeIp: '10.210.1.1' };
@@ -308,7 +316,7 @@ async function sharedMachine(outside: number): Promise<Record<string, string>> {
   await dataplane.prepareNode(local);
   const port = { hostPort: 8088, containerPort: 8080, protocol: 'TCP' as const };
   await run(nft, ['-f', '-'], hostPortRuleset(other, [{ ...port, hostIp: other.nodeIp, ip: '10.210.0.2' }]));
-  // The other node holds its port, as this one does.
+  // The other node reserves its host port, as this one does.
   const held = createServer().listen(8088, other.nodeIp);
   await once(held, 'listening');
   const known = createHostPorts(quiet, choice.hostPorts);
@@ -328,7 +336,10 @@ async function sharedMachine(outside: number): Promise<Record<string, string>> {
   return found;
 }
 
-/** Who is let through, with rules for both Pods; the host and a Pod itself always are. */
+/**
+ * Probes which traffic is allowed with NetworkPolicies on both Pods. Traffic from the host and from a Pod to itself is
+ * always allowed.
+ */
 async function networkPolicies(service: ServicePort, a: number, b: number): Promise<Record<string, string>> {
   const direct = (ip: string): string => `http://${ip}:8080/`;
   const blocked = (url: string, pid: number): Promise<string> => ask(url, pid, 1, 700);
@@ -362,7 +373,7 @@ async function networkPolicies(service: ServicePort, a: number, b: number): Prom
   await run(programs.ip, ['address', 'add', '192.0.2.53/32', 'dev', 'lo']);
   found['muteToNames'] = await connect('10.211.0.53', a, 53);
   found['muteToOtherNames'] = await connect('192.0.2.53', a, 53);
-  // Others of the cluster are still here.
+  // Remove this node's network while other nodes of the cluster remain on the machine.
   await removeNodeNetwork(programs, 'lab00001', { podUids: [], podCidrs: ['10.210.0.0/24'] });
   found['muteWithoutItsNode'] = await ask(direct('10.210.0.3'), a);
   await dataplane.applyPolicies([]);
@@ -370,7 +381,7 @@ async function networkPolicies(service: ServicePort, a: number, b: number): Prom
   return found;
 }
 
-/** Who answers one socket before and after its endpoint is replaced. */
+/** Returns which Pod answers one UDP socket before and after its endpoint is replaced. */
 async function udpReplaced(service: ServicePort, first: string, second: string): Promise<string[]> {
   const udp = { ...service, id: 'default/udp:dns', protocol: 'UDP' as const };
   const client = createSocket(service.family === 6 ? 'udp6' : 'udp4');
@@ -387,7 +398,7 @@ async function udpReplaced(service: ServicePort, first: string, second: string):
   return answers;
 }
 
-/** The same network with the setting for IPv6, switched on while Pods run. */
+/** Probes the same network with IPv6, which is enabled while the Pods are running. */
 async function secondFamily(service: ServicePort, many: Many, a: number, b: number): Promise<Record<string, unknown>> {
   const ipv6 = {
     podCidr: 'fd00:1::/120',
@@ -418,7 +429,7 @@ async function secondFamily(service: ServicePort, many: Many, a: number, b: numb
     'fd00:1::',
   );
   found['udpReplaced'] = await udpReplaced(six, 'fd00:1::2', 'fd00:1::3');
-  // What the host's end of each link gives itself.
+  // Probe the link-local address that the host's end of each veth assigns to itself.
   found['linkLocal'] = await connect('fe80::ecee:eeff:feee:eeee%eth0', a);
   await dataplane.applyPolicies([{ ip: 'fd00:1::3', ingress: [] }]);
   found['closed'] = await ask('http://[fd00:1::3]:8080/', a, 1, 700);
@@ -437,7 +448,10 @@ async function secondFamily(service: ServicePort, many: Many, a: number, b: numb
   return found;
 }
 
-/** Sends from its own address and from another one in turn, as a Pod with NET_RAW may; who is heard. */
+/**
+ * Sends alternately from a Pod's own address and a spoofed one, as a Pod with NET_RAW can. Returns the source addresses
+ * that arrive.
+ */
 async function heard(from: number, by: number): Promise<string> {
   const inside = (pid: number, ...command: string[]): Promise<string> =>
     run(findProgram('nsenter') ?? '', [`--net=/proc/${pid}/ns/net`, ...command]);
@@ -453,8 +467,10 @@ async function heard(from: number, by: number): Promise<string> {
   return told.trim();
 }
 
-/** Whom a Pod meets at a Service whose address another cluster of this host has given, too, and at a node port of that one;
- * then whom the host meets when that one is gone. */
+/**
+ * Returns which backend a Pod reaches at a Service whose address another cluster on this host also uses, and at a node
+ * port of that cluster. Then returns which backend the host reaches once that cluster is gone.
+ */
 async function besideAnother(service: ServicePort, many: Many, pid: number): Promise<string[]> {
   const other = (await createDataplane({ log: quiet })).dataplane;
   const pods = { podCidr: '10.212.0.0/24', nodeIp: '10.212.0.1', clusterPodCidr: '10.212.0.0/16' };
@@ -469,14 +485,15 @@ async function besideAnother(service: ServicePort, many: Many, pid: number): Pro
   const met = [...(await many('http://10.211.0.9/', pid)), await ask('http://10.210.0.1:30099/', pid)];
   await other.removeAll();
   await other.release();
-  // With the bridge of that one its route to the range of both has gone, which the host used for either.
+  // Removing the other cluster's bridge also removed its route to the shared range, which the host used for both
+  // clusters.
   await dataplane.applyServices([service]);
   return [...met, ...(await many('http://10.211.0.9/'))];
 }
 
 const seen: Record<string, unknown> = {};
 const nft = findProgram('nft') ?? '';
-// As Docker and ufw leave it.
+// A firewall that drops forwarded packets, as Docker and ufw leave it.
 const FIREWALL = 'table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }\n';
 await run(nft, ['-f', '-'], FIREWALL);
 const choice = await createDataplane({ log: quiet });
@@ -490,7 +507,7 @@ try {
   const b = await startPod('b');
   await dataplane.attachPod({ podUid: 'pod-a', ip: '10.210.0.2', netnsPath: `/proc/${a}/ns/net` });
   await dataplane.attachPod({ podUid: 'pod-b', ip: '10.210.0.3', netnsPath: `/proc/${b}/ns/net` });
-  // As after a restart of the node, when a VPN client in the Pod has taken the default route.
+  // Simulate a node restart after a VPN client in the Pod has taken over the default route.
   const inB = (...what: string[]): Promise<string> =>
     run(findProgram('nsenter') ?? '', [`--net=/proc/${b}/ns/net`, findProgram('ip') ?? '', 'route', ...what]);
   await inB('replace', 'default', 'dev', 'lo');
@@ -517,7 +534,7 @@ try {
   await dataplane.applyServices([service, empty]);
   seen['heardFromPod'] = await heard(a, b);
   const many = async (url: string, pid?: number): Promise<string[]> => {
-    // Endpoints are drawn at random: that one of two is never met has a chance of 2^-31.
+    // Endpoints are chosen at random. The chance that 32 requests miss one of two endpoints is 2^-31.
     const answers = (await ask(url, pid, 32)).split('\n').map((line) => line.split(' ')[0] ?? '');
     return [...new Set(answers)].toSorted();
   };
@@ -546,7 +563,7 @@ try {
   await dataplane.detachPod('pod-b');
   seen['detached'] = (await run(findProgram('ip') ?? '', ['route', 'show', '10.210.0.3/32'])).trim();
   await dataplane.removeAll();
-  // The news of the other nodes' end still comes.
+  // A late update, caused by the other nodes' exit, must not recreate any rules.
   await dataplane.applyServices([service]);
   const left = (await run(nft, ['list', 'ruleset'])).replaceAll(/\s+/g, ' ').trim();
   // iptables 1.8.7 creates all built-in chains of a table with its first rule.

@@ -1,4 +1,4 @@
-/** A small plug-in of devices, on real sockets: `deviceplugin v1beta1` as a node meets it. */
+/** A small device plugin on real sockets, which speaks `deviceplugin v1beta1` to a node. */
 import {
   Client,
   credentials,
@@ -14,7 +14,7 @@ import { PLUGIN_SERVICES } from '#src/drivers/plugins/schema.ts';
 
 type Unary = (call: { request: Record<string, unknown> }, done: (error: Error | null, answer?: object) => void) => void;
 
-/** Asks a server at a socket, with the authority that programs in Go give. */
+/** Calls a gRPC method on a Unix socket, with the authority header that Go programs send. */
 export async function askAt(path: string, method: string, request: object = {}, authority = path): Promise<object> {
   const [service = '', name = ''] = method.split('/');
   const definition = (PLUGIN_SERVICES[service] as unknown as ServiceDefinition)[name]!;
@@ -37,12 +37,12 @@ export async function askAt(path: string, method: string, request: object = {}, 
 
 export class TestDevicePlugin {
   readonly resource: string;
-  /** Health by id. */
+  /** Whether each device is healthy, keyed by id. */
   readonly devices: Map<string, boolean>;
   readonly calls: string[] = [];
-  /** In the order in which it likes to give them; empty: it has no preference. */
+  /** The device ids in order of preference. Empty means no preference. */
   preferred: string[] = [];
-  /** What a container needs for these devices. */
+  /** Returns the Allocate response of a container for these devices. */
   needs: (ids: string[]) => object = (ids) => ({ envs: { DEVICES: ids.join() } });
   #server: Server | undefined;
   readonly #watchers = new Set<ServerWritableStream<object, object>>();
@@ -59,7 +59,7 @@ export class TestDevicePlugin {
     };
   }
 
-  /** Tells the node how its devices are now. */
+  /** Sends the current device list to the node. */
   tell(): void {
     for (const watcher of this.#watchers) watcher.write(this.#list());
   }

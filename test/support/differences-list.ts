@@ -1,4 +1,7 @@
-/** The differences from Kubernetes in docs/reference/differences.md, and their number in the README, from the accepted ones of test/kubernetes. */
+/**
+ * Generates the list of differences from Kubernetes in docs/reference/differences.md, and their number in the README,
+ * from the accepted differences of test/kubernetes.
+ */
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -9,15 +12,15 @@ const COUNT = /\[\d+ known differences\]/;
 
 interface Accepted {
   reason: string;
-  /** False: it only concerns the comparison. */
+  /** False if the entry concerns only the comparison and is not listed in the documentation. */
   listed?: boolean;
-  /** It is tolerated, but no improvement. */
+  /** True if the difference is only tolerated and is not an improvement. */
   open?: boolean;
 }
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-/** The text that each of the two pages should have, by its absolute path. */
+/** Returns the expected text of each of the two pages, keyed by absolute path. */
 export function pagesWithDifferences(): Map<string, string> {
   const listed = globSync('test/kubernetes/*/accepted.json', { cwd: ROOT })
     .toSorted()

@@ -1,4 +1,7 @@
-/** A Docker engine of the tests' own, on a containerd of theirs, for what the machine's engine cannot be asked to do. Needs root. */
+/**
+ * Starts a private Docker engine on a private containerd, for tests that must not use the machine's own engine. Needs
+ * root.
+ */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +15,7 @@ const START_MS = 60_000;
 
 export const hasDockerd = (): boolean => hasContainerd() && findProgram('dockerd') !== undefined;
 
-/** Without networks: it pulls images, and starts nothing. */
+/** Starts dockerd without networks. It only pulls images and starts no containers. */
 export async function startDockerd(
   beside: (program: string, args: string[]) => [string, string[]],
   containerdSocket: string,
@@ -36,7 +39,7 @@ export async function startDockerd(
   const log = openSync(at('log'), 'w');
   const child = spawn(...beside(findProgram('dockerd') ?? '', args), { stdio: ['ignore', log, log] });
   const ended = new Promise<void>((resolve) => void child.once('close', () => resolve()));
-  // A test file of which no test was chosen runs no hooks.
+  // Kill the child on exit, because AVA runs no hooks for a test file in which no test was selected.
   process.once('exit', () => child.kill());
   const engine = connectEngine({ where: options.host, socketPath: at('s') });
   for (const end = Date.now() + START_MS; ;) {

@@ -1,4 +1,4 @@
-/** Whether a Docker engine answers where DOCKER_HOST or the default socket says. */
+/** Returns whether a Docker engine responds at DOCKER_HOST or the default socket. */
 import { execFileSync } from 'node:child_process';
 
 export function hasEngine(): boolean {
@@ -6,6 +6,6 @@ export function hasEngine(): boolean {
     execFileSync('docker', ['version'], { stdio: 'ignore', timeout: 60_000 });
     return true;
   } catch {
-    return false; // No client, or no engine behind it.
+    return false; // There is no Docker client, or it reaches no engine.
   }
 }

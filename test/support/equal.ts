@@ -1,7 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ExecutionContext } from 'ava';
 
-/** `t.deepEqual` for large values that are compared often: Node finds them equal ten times as quickly, and AVA shows the differences. */
+/**
+ * A faster `t.deepEqual` for large values that are compared often. Node's comparison is ten times as fast, and AVA is
+ * used only to show a difference.
+ */
 export function equal(t: ExecutionContext, actual: unknown, expected: unknown, message?: string): void {
   if (isDeepStrictEqual(actual, expected)) t.pass();
   else t.deepEqual(actual, expected, message);

@@ -1,4 +1,4 @@
-/** Requests to a server without a network: what a client sends, and what it is given, as it is given. */
+/** Sends requests to a server without a network, and records the response as it arrives. */
 import type { HttpClientIdentity, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { Fault } from '#src/base/fault.ts';
 
@@ -7,11 +7,11 @@ export interface FakeRequest {
   url: string;
   headers?: Record<string, string>;
   body?: unknown;
-  /** undefined: system:masters; false: no certificate. */
+  /** The client's certificate identity: system:masters if undefined, and no certificate if false. */
   client?: HttpClientIdentity | false;
-  /** The client takes nothing: writes return false until `drain`. */
+  /** Whether the client reads nothing, so that writes return false until `drain`. */
   stalled?: boolean;
-  /** The body never comes. */
+  /** Whether the request body never arrives. */
   bodyless?: boolean;
 }
 
@@ -19,18 +19,18 @@ export interface FakeAnswer {
   status: number;
   headers: Record<string, string | string[]>;
   text: string;
-  /** What came so far, of answers that are no text. */
+  /** The bytes received so far, for responses that are not text. */
   readonly bytes: Uint8Array;
   json: never;
-  /** Lines that came so far. */
+  /** Returns the lines received so far. */
   lines(): string[];
   ended: boolean;
   aborted: string | undefined;
-  /** The client goes away. */
+  /** Disconnects the client. */
   hangUp(): void;
-  /** Resolves when the answer has ended or was cut. */
+  /** Resolves when the response has ended or was aborted. */
   done: Promise<void>;
-  /** Resolves at the next head, chunk or end. */
+  /** Resolves when the next head, chunk or end of the response arrives. */
   progress(): Promise<void>;
 }
 

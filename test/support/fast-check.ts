@@ -1,10 +1,13 @@
-/** Properties run from a fixed seed, so that a run can be repeated; KONTIKI_PROPERTY_SEED looks at others. */
+/** Configures fast-check with a fixed seed, so that runs are repeatable. KONTIKI_PROPERTY_SEED selects another seed. */
 import fc from 'fast-check';
 import { isLong } from '../lab/sim/seeds.ts';
 
 fc.configureGlobal({ seed: Number(process.env['KONTIKI_PROPERTY_SEED'] ?? 1) });
 
-/** Of properties that `npm run test:long` tries so often: a whole test run tries an eighth. */
+/**
+ * Returns the number of runs of a property: `count` under `npm run test:long`, and an eighth of it in an ordinary test
+ * run.
+ */
 export const runs = (count: number): number => (isLong ? count : Math.ceil(count / 8));
 
 export default fc;

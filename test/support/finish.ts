@@ -1,16 +1,18 @@
 /**
- * Loaded by AVA before each test file. A server that a failed assertion has left open would keep the whole run waiting, and
- * the failure from being told: when all tests of a file have ended, so does its process, and when AVA itself was killed.
+ * Loaded by AVA before each test file. It exits the file's process when all its tests have ended, or when AVA itself is
+ * killed. Otherwise a server that a failed assertion left open would hang the whole run and hide the failure.
  */
 import { setFlagsFromString } from 'node:v8';
 import { registerCompletionHandler } from 'ava';
 
-// After each 64 MB of new buffers V8 looks through the whole heap. Simulated disks and networks make as much in a tenth of a second, and a
-// quarter of the processor time of test/consensus/replica went into it. So buffers count as other memory does.
+// Make V8 account for buffers like other memory. By default it scans the whole heap after every 64 MB of new buffers.
+// Simulated disks and networks allocate that in a tenth of a second, and the scans took a quarter of the CPU time of
+// test/consensus/replica.
 setFlagsFromString('--external-memory-accounted-in-global-limit');
 setFlagsFromString('--external-memory-max-growing-factor=50');
 
-// AVA asks for them, and Node then looks for one in each module: a tenth of what a short file takes. Where types are only blanked, lines stay.
+// Turn off source maps. AVA enables them, and Node then looks for one in each module, which takes a tenth of a short
+// file's time. Type stripping keeps line numbers anyway.
 process.setSourceMapsEnabled(false);
 registerCompletionHandler(() => {
   process.exit();

@@ -1,16 +1,16 @@
-/** An HTTP proxy on loopback, as a company has one. It leads every host name to the same port of 127.0.0.1. */
+/** A corporate-style HTTP proxy on loopback. It forwards every host name to the same port on 127.0.0.1. */
 import { createServer, request } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 
 export interface ForwardProxy {
-  /** `127.0.0.1:PORT`. */
+  /** The proxy's address, as `127.0.0.1:PORT`. */
   address: string;
   /** A line for each request: method, target, and the login if there is one. */
   asked: string[];
   close(): void;
 }
 
-/** Tunnels to `denied.test` are refused, and those to `silent.test` never answered. */
+/** Starts the proxy. It refuses tunnels to `denied.test` and never responds to tunnels to `silent.test`. */
 export async function startForwardProxy(): Promise<ForwardProxy> {
   const asked: string[] = [];
   const note = (line: string, login: string | undefined): void =>
@@ -35,7 +35,7 @@ export async function startForwardProxy(): Promise<ForwardProxy> {
       client.write(Buffer.concat([Buffer.from('HTTP/1.1 200 OK\r\n\r\n'), greeting]));
       client.pipe(target).pipe(client);
     };
-    // The first words of a mail server share a packet with the proxy's answer.
+    // Send a mail server's greeting in the same packet as the proxy's response.
     if (host === 'mail.test') target.once('data', accept);
     else accept(Buffer.alloc(0));
     client.once('close', () => target.destroy());

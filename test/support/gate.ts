@@ -1,4 +1,4 @@
-/** A gate without an audit log, for tests of one table of routes. */
+/** Builds a request gate without an audit log, for tests of one route table. */
 import { createMetrics } from '#src/base/metrics.ts';
 import { createGate, type Gate, type GateOptions } from '#src/server/apiserver/gate.ts';
 

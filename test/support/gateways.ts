@@ -1,4 +1,4 @@
-/** Objects of Gateway API as tests write them, and the facts that the table is made of. */
+/** Builders of Gateway API objects for tests, and of the inputs that the routing table is built from. */
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import type { GatewayFacts, Place } from '#src/network/ingress/gateway/facts.ts';
@@ -18,7 +18,7 @@ import type {
 
 const NAMESPACE = 'web';
 let count = 0;
-/** Each object is younger than the one before. */
+/** Builds metadata. Each object is newer than the previous one. */
 const metadata = (name: string, namespace = NAMESPACE) => {
   count += 1;
   const creationTimestamp = new Date(1_800_000_000_000 + 1000 * count).toISOString();
@@ -80,7 +80,7 @@ export const tlsPolicy = (
   },
 });
 
-/** A Service with one Pod for each port of this machine. */
+/** Builds a Service with one endpoint for each of the given local ports. */
 export const service = (
   name: string,
   { namespace, appProtocol, pods = [1] }: { namespace?: string; appProtocol?: string; pods?: number[] } = {},
@@ -97,7 +97,7 @@ export interface Objects {
   services?: (Service & { pods: number[] })[];
   grants?: ReferenceGrant[];
   policies?: BackendTlsPolicy[];
-  /** By NAMESPACE/NAME. */
+  /** The data of each Secret, keyed by NAMESPACE/NAME. */
   secrets?: Record<string, Record<string, string>>;
   configMaps?: Record<string, Record<string, string>>;
   namespaceLabels?: Record<string, Record<string, string>>;

@@ -1,6 +1,9 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 
-/** A clock moved by hand; `late`: timers fire that much after they were due; `stand`: time passes, and no timer fires; `jump`: only the wall clock moves. */
+/**
+ * Returns a clock that the test advances manually. `late` fires timers that much after they were due, `stand` advances
+ * time without firing timers, and `jump` moves only the wall clock.
+ */
 export function byHand(): {
   clock: Clock;
   move: (ms: number, late?: number) => void;

@@ -1,4 +1,4 @@
-/** The Secret in which Helm keeps a release of 500 KB, as the bytes of a request. */
+/** Builds the request body of a Secret in which Helm stores a release of 500 KB. */
 import { randomBytes } from 'node:crypto';
 
 const RELEASE = randomBytes(500_000).toString('base64');

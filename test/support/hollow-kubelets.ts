@@ -1,6 +1,7 @@
 /**
- * Thousands of kubelets that run nothing and say that all runs. What a node writes is judged by its own API server, and reaches the
- * leader as a ready transaction: so it is here, and the measured process does for them only what a leader does.
+ * Thousands of fake kubelets that run nothing and report every Pod as running. In a real cluster, a node's own API
+ * server validates its writes, which reach the leader as finished transactions. These kubelets do the same, so the
+ * measured process does only a leader's work for them.
  */
 import { formatMicroTime, formatTime, type KubeObject } from '#src/api/object.ts';
 import { findKind, type Kind } from '#src/api/kinds.ts';
@@ -13,26 +14,26 @@ import { objectKey } from '#src/server/registry/keys.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 
-/** From a binding to a running container. */
+/** The delay from a Pod's binding to its running container. */
 const START_MS = 1_000;
 const STOP_MS = 500;
 const LEASE_MS = 10_000;
-/** Of one node in one wave, as its status writer has it. */
+/** The interval in which one node's status writes are batched into a wave, as in the real status writer. */
 const WAVE_MS = 20;
 const PROPOSAL_MS = 10_000;
 const POD = kindOf(PODS);
 const LEASE = kindOf(LEASES);
 
-/** Undefined: the object is another by now. */
+/** Computes the write for an object, or returns undefined if the object has been replaced in the meantime. */
 type Change = (object: KubeObject) => Operation | undefined;
 
 export class HollowKubelets {
-  /** Pods that run and are not being deleted. */
+  /** The number of Pods that are running and not being deleted. */
   running = 0;
   readonly #clock: Clock;
   readonly #proposer: Proposer;
   readonly #store: Store;
-  /** By node: what its next wave writes, by key. */
+  /** The changes that each node's next wave writes, keyed by node and then by object key. */
   readonly #waves = new Map<string, Map<string, Change>>();
   #addresses = 0;
 
@@ -56,7 +57,7 @@ export class HollowKubelets {
     this.#clock.after(firstLeaseMs, beat);
   }
 
-  /** They fall silent. */
+  /** Makes these nodes stop responding. */
   fail(nodes: Iterable<string>): void {
     for (const node of nodes) this.#waves.delete(node);
   }
@@ -65,7 +66,7 @@ export class HollowKubelets {
     this.#waves.clear();
   }
 
-  /** A Pod has changed, of whichever node. */
+  /** Handles a change of a Pod on any node. */
   take(type: string, pod: Pod, previous: Pod | undefined): void {
     const runs = type !== 'DELETED' && isRunning(pod);
     if (runs !== isRunning(previous)) this.running += runs ? 1 : -1;
@@ -105,7 +106,7 @@ export class HollowKubelets {
     }
     if (transactions.length === 0) return;
     const results = await this.#proposer.propose(transactions, { deadlineMs: PROPOSAL_MS });
-    // Somebody was faster: again, from what is there now.
+    // Retry the writes that lost a race, starting from the current object.
     results.forEach((result, at) => {
       const again = sent[at];
       if (!result.ok && again !== undefined) this.#write(node, ...again);

@@ -1,4 +1,4 @@
-/** Archives of an image with one file, in the formats of Docker and OCI. */
+/** Builds archives of an image with one file, in the Docker and OCI formats. */
 import { hash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
@@ -14,13 +14,13 @@ export const chunked = (bytes: Buffer, size = 700): AsyncIterable<Uint8Array> =>
 
 export interface TinyImage {
   digest: string;
-  /** As `docker save` writes it; the layer is behind a link. */
+  /** Returns the archive as `docker save` writes it, with the layer behind a link. */
   docker(...names: string[]): Promise<Buffer>;
-  /** As BuildKit writes it: an index with an attestation, and a compressed layer. */
+  /** Returns the archive as BuildKit writes it: an index with an attestation, and a compressed layer. */
   oci(annotations: Record<string, string>): Promise<Buffer>;
 }
 
-/** Images with the same `text` have the same digest. */
+/** Builds a tiny image. Images with the same `text` have the same digest. */
 export async function tinyImage(text: string): Promise<TinyImage> {
   const layer = await tarBytes([fileEntry('version', Buffer.from(text))]);
   const platform = { architecture: process.arch === 'arm64' ? 'arm64' : 'amd64', os: 'linux' };

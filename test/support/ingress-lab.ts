@@ -1,4 +1,7 @@
-/** The node's side of Ingresses in virtual time: the API is real; the proxy and the certificate authority are played. */
+/**
+ * Test fixture: the node's Ingress controller in virtual time. The API is real; the proxy and the certificate authority
+ * are fakes.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
@@ -26,24 +29,24 @@ export const INGRESSES = { group: 'networking.k8s.io', version: 'v1', resource: 
 export const GATEWAYS = { group: 'gateway.networking.k8s.io', version: 'v1', resource: 'gateways' };
 export const HTTP_ROUTES = { group: 'gateway.networking.k8s.io', version: 'v1', resource: 'httproutes' };
 export const CONFIG_MAPS = { group: '', version: 'v1', resource: 'configmaps' };
-/** Of a certificate: virtual days are long where a whole control plane lives through them. */
+/** The lifetime of a certificate. It is short, because simulating days is slow with a whole control plane running. */
 export const LIFE_MS = 3 * 3_600_000;
 const DAY_MS = 86_400_000;
 
-/** It checks names as a real one does: by asking for the challenge where the proxy answers. */
+/** A fake ACME authority. Like a real one, it validates a name by requesting the challenge from the proxy. */
 export interface PlayedAuthority {
   port: Acme;
-  /** Accounts that were opened, and orders that were made. */
+  /** The accounts that were opened, and the orders that were placed. */
   opened: AcmeSettings[];
   orders: { names: readonly string[]; status: AcmeProgress['status']; isReported: boolean }[];
-  /** Names that lead elsewhere. */
+  /** The names that do not resolve to the proxy. */
   lost: Set<string>;
   isGone: boolean;
-  /** When it wants certificates to be renewed, if it says so. */
+  /** The renewal window that the authority suggests, if any. */
   renewal: AcmeRenewal | undefined;
-  /** How long it wants to be left alone while it is gone. */
+  /** How long the authority asks clients to wait while it is unavailable. */
   busyMs: number;
-  /** What happens while an order is made. */
+  /** A callback that runs while an order is being placed. */
   meanwhile: () => void;
 }
 
@@ -110,7 +113,7 @@ function playAuthority(crypto: Crypto, ask: (url: string, host: string) => strin
   return played;
 }
 
-/** What a played proxy has of the table. `isBusy`: it does not say that it has a change. */
+/** Returns a fake proxy's copy of the routing table. While `isBusy` is set, the proxy does not acknowledge changes. */
 export function playedTable(say: (message: object) => void) {
   const held = nothingHeld();
   const played = {
@@ -129,7 +132,7 @@ export function playedTable(say: (message: object) => void) {
   return played;
 }
 
-/** `pool`: addresses for load balancers, of which each Gateway gets one. */
+/** Starts the fixture. `pool` lists the load balancer addresses, of which each Gateway gets one. */
 export async function ingressLab(pool: string[] = []) {
   const plane = await controlPlane();
   const { admin, clock, log, registry, run } = plane;
@@ -141,7 +144,10 @@ export async function ingressLab(pool: string[] = []) {
     tables.get(node)?.find((route) => route.host === host && route.path.value === path)?.handling.answer?.text;
   const authority = playAuthority(crypto, (path, host) => answerAt('n1', path, host));
 
-  /** Every node has a proxy; `lead` tells one of them that it leads. `term`: it leads from its start, and sees Gateways later. */
+  /**
+   * Adds a node with its own proxy; the returned `lead` makes it the leader. With `term`, it leads from its start and
+   * sees Gateways only later.
+   */
   async function addNode(name: string, address: string, term?: number) {
     let lead: (term: number | undefined) => void = () => undefined;
     const companions: Companions = {
@@ -209,7 +215,7 @@ export async function ingressLab(pool: string[] = []) {
     return { ingress, lead: (term: number | undefined) => lead(term) };
   }
 
-  /** Gateway API, as each cluster has it from its start. */
+  /** Installs the Gateway API CRDs that every cluster starts with. */
   async function addGatewayApi(): Promise<void> {
     await run(applyFirstObjects(admin, definitions(), { isChecked: true }));
     const spec = { controllerName: 'kontiki/gateway' };

@@ -1,4 +1,7 @@
-/** The proxy for traffic from outside, between real sockets: clients that write bytes, and small servers for Pods. */
+/**
+ * Test fixture: the ingress proxy over real sockets, with clients that write raw bytes and small servers that stand in
+ * for Pods.
+ */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, watch } from 'node:fs';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
@@ -16,15 +19,15 @@ export const HOST = '127.0.0.1';
 export interface ProxyLab {
   http: number;
   https: number;
-  /** Everything that the proxy told its node. */
+  /** All messages that the proxy sent to its node. */
   told: FromProxy[];
   /** Resolves when the proxy may exit. */
   ended: Promise<void>;
   take: (message: ToProxy) => Promise<void>;
-  /** Resolves when the proxy has said something like that, also before. */
+  /** Resolves once the proxy has sent a matching message, including one sent earlier. */
   heard: (isWanted: (message: FromProxy) => boolean) => Promise<void>;
   use: (table: Partial<Table>) => Promise<void>;
-  /** The lines of the access log that match, once there are so many. */
+  /** Resolves with the matching lines of the access log, once there are `count` of them. */
   logged: (line: RegExp, count: number) => Promise<string[]>;
 }
 
@@ -111,7 +114,7 @@ export async function pod(
   return portOf(server);
 }
 
-/** A Pod that answers each connection with bytes of its own. */
+/** Starts a Pod stand-in that handles each raw TCP connection with `answer`. */
 export async function rawPod(t: ExecutionContext, answer: (socket: Socket) => void): Promise<number> {
   const server = createTcp(answer).listen(0, HOST);
   await once(server, 'listening');
@@ -119,7 +122,7 @@ export async function rawPod(t: ExecutionContext, answer: (socket: Socket) => vo
   return portOf(server);
 }
 
-/** A port that was free a moment ago. */
+/** Returns a port that was free a moment ago. */
 export async function freePort(): Promise<number> {
   const server = createTcp().listen(0, HOST);
   await once(server, 'listening');
@@ -129,7 +132,7 @@ export async function freePort(): Promise<number> {
   return port;
 }
 
-/** A Pod that shows what it got. */
+/** A request handler that echoes the request it received. */
 export const echo = (request: IncomingMessage, response: ServerResponse): void => {
   const parts: Buffer[] = [];
   request.on('data', (part: Buffer) => parts.push(part));
@@ -146,7 +149,7 @@ export const echo = (request: IncomingMessage, response: ServerResponse): void =
   });
 };
 
-/** All that comes until the connection ends. */
+/** Sends raw text and returns everything received until the connection closes. */
 export async function say(port: number, text: string): Promise<string> {
   const socket = connect(port, HOST);
   socket.write(text, 'latin1');
@@ -184,7 +187,7 @@ export async function signed(...names: string[]): Promise<Signed> {
   };
 }
 
-/** `secret`: '' for the one that is shown where no name fits. */
+/** Creates a certificate. Pass '' as `secret` for the fallback certificate, which is presented when no name matches. */
 export async function certificate(name: string, secret: string, listener?: string): Promise<Certificate> {
   const { certificatePem, keyPem } = await signed(name);
   return {

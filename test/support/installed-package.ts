@@ -7,7 +7,7 @@ import { VERSION } from '#src/node/version.ts';
 import { bringPackages } from '../../.build/packages.ts';
 import { type Lab, type Output, PROJECT } from './lab.ts';
 
-/** As in a shell of the user: without the programs of this checkout. */
+/** PATH as in a user's shell, without the programs of this checkout. */
 const PATH = (process.env['PATH'] ?? '')
   .split(':')
   .filter((directory) => !directory.includes('node_modules'))
@@ -19,7 +19,7 @@ export const npmPath = PATH.split(':')
 
 export interface Project {
   app: string;
-  /** Runs a line of the shell in the project. */
+  /** Runs a shell command line in the project. */
   typed: (line: string) => Promise<Output>;
 }
 
@@ -28,13 +28,14 @@ export async function installPackage(lab: Lab): Promise<Project> {
   const npm = (directory: string, ...args: string[]): Promise<unknown> =>
     promisify(execFile)(npmPath ?? '', [...args, '--no-audit', '--no-fund', '--loglevel=error'], {
       cwd: directory,
-      // As where no compiler is: what npm would build is optional.
+      // Simulate a machine without a compiler: everything that npm would build must be optional.
       env: { ...process.env, PATH, MAKE: 'false' },
     });
   mkdirSync(app, { recursive: true });
   await npm(PROJECT, 'pack', '--pack-destination', lab.data);
   await npm(app, 'init', '-y');
-  // What Kontiki does not name as its own npm removes from there, as it installs nothing else.
+  // Copy the packages in first. npm installs nothing else, and removes those that Kontiki does not list as
+  // dependencies.
   bringPackages(app);
   await npm(app, 'install', '--prefer-offline', `../kontiki-${VERSION}.tgz`);
   return { app, typed: (line) => lab.exec('bash', '-c', `cd ${app} && PATH=${PATH} && ${line}`) };

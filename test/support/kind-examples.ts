@@ -1,4 +1,4 @@
-/** One good object of every stored kind. */
+/** One valid example object of every stored kind. */
 type Json = Record<string, unknown>;
 
 const podSpec = { containers: [{ name: 'c', image: 'i' }] };
@@ -21,7 +21,7 @@ const PEM = '-----BEGIN CERTIFICATE REQUEST-----\nMAA=\n-----END CERTIFICATE REQ
 const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name: 'view' };
 const rules = [{ verbs: ['get'], apiGroups: [''], resources: ['pods'] }];
 
-/** By apiVersion and kind; beside those and a name. */
+/** The example fields of each kind, keyed by apiVersion and kind. They omit apiVersion, kind and usually the name. */
 export const KIND_EXAMPLES: Record<string, Json> = {
   'v1 ConfigMap': { data: { a: 'b' } },
   'v1 Endpoints': { subsets: [{ addresses: [{ ip: '10.0.0.9' }], ports: [{ port: 80 }] }] },

@@ -1,4 +1,7 @@
-/** The real kubectl against the server over the real Http driver, on loopback: on PATH, and its siblings `kubectl.1.NN`. */
+/**
+ * Test fixture: the real kubectl against the API server over the real Http driver, on loopback. It uses the kubectl on
+ * PATH and its siblings `kubectl.1.NN`.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,7 +26,10 @@ const MANIFESTS = new URL('../../cluster-config/manifests/', import.meta.url);
 
 let parsed: KubeObject[] | undefined;
 
-/** The objects of built-in kinds that every cluster starts with. To read their YAML took a twelfth of the time of test/server/apiserver. */
+/**
+ * Returns the default objects of built-in kinds. They are cached, because parsing their YAML took a twelfth of the time
+ * of test/server/apiserver.
+ */
 export function manifests(): KubeObject[] {
   parsed ??= readdirSync(MANIFESTS)
     .filter((name) => name.endsWith('.yaml'))
@@ -35,13 +41,13 @@ export function manifests(): KubeObject[] {
 }
 
 export interface KubectlServer {
-  /** Path of a kubeconfig of its administrator. */
+  /** The path of the administrator's kubeconfig. */
   readonly kubeconfig: string;
   kubectl(args: string, stdin?: string): Promise<string>;
   stop(): Promise<void>;
 }
 
-/** A server over a memory replica, and that kubectl with a kubeconfig for it. */
+/** Starts an API server over an in-memory replica, and sets up the given kubectl with a kubeconfig for it. */
 export async function startKubectlServer(binary: string, streams?: Peers): Promise<KubectlServer> {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'test', validityDays: 1 });

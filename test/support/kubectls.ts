@@ -1,15 +1,15 @@
-/** The kubectl on PATH, or its siblings `kubectl.1.NN` when there are any. */
+/** Finds the kubectl on PATH, or its siblings `kubectl.1.NN` if there are any. */
 import { execFileSync } from 'node:child_process';
 import { accessSync, constants, readdirSync, realpathSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 
 export interface Kubectl {
   path: string;
-  /** 33 of 1.33. */
+  /** The minor version, such as 33 for 1.33. */
   minor: number;
 }
 
-/** The oldest and the newest, from a release on; with KONTIKI_KUBECTLS=all every one there is. */
+/** Returns the oldest and the newest kubectl from `oldestMinor` on, or all of them with KONTIKI_KUBECTLS=all. */
 export function kubectls(oldestMinor: number): Kubectl[] {
   const found = (process.env['PATH'] ?? '')
     .split(delimiter)
@@ -31,7 +31,7 @@ function isExecutable(path: string): boolean {
     accessSync(path, constants.X_OK);
     return true;
   } catch {
-    return false; // The next place on PATH may have it.
+    return false; // The next directory on PATH may have kubectl.
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * A real cluster for an end-to-end test: the CLI, real processes, the stock kubectl, in a
- * directory and (as root) a network namespace of its own. Everything carries the run's id, so
- * that the reaper finds what a dead run left.
+ * A real cluster for an end-to-end test: the CLI, real processes and the stock kubectl, in its own directory and (as
+ * root) its own network namespace. Everything carries the run's id, so that the reaper finds what a dead run left
+ * behind.
  */
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdtempSync, writeFileSync } from 'node:fs';
@@ -21,7 +21,7 @@ import { inTurn } from './turn.ts';
 export const PROJECT = fileURLToPath(new URL('../../', import.meta.url));
 export const MAIN = join(PROJECT, 'src/main.ts');
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
-/** Whoever has no rights: Debian's nobody. */
+/** The uid of Debian's unprivileged user nobody. */
 const NOBODY = 65_534;
 
 export interface Output {
@@ -33,18 +33,21 @@ export interface Output {
 export interface LabOptions {
   runtime: 'docker' | 'process';
   nodes?: number;
-  /** The flag of `up`; by default the nodes run on the machine, whoever the user is. */
+  /** The value of the corresponding flag of `up`. By default the nodes run on the machine, whatever the user. */
   nodesIn?: 'auto' | 'machine' | 'container';
   user?: 'root' | 'nobody';
-  /** The engine's own bridge lies in the host's namespace: then the lab has to be there too. */
+  /** Whether the lab runs in the host's network namespace, which is needed to reach the engine's own bridge. */
   hostNetwork?: boolean;
-  /** Programs that this lab's nodes do not find, by absolute path (a mount namespace of their own). */
+  /** Absolute paths of programs to hide from this lab's nodes, which then get their own mount namespace. */
   hide?: string[];
   /** Extra environment, e.g. DOCKER_HOST. */
   env?: Record<string, string>;
-  /** Beside those of cluster-config/local.yaml. */
+  /** Timings in addition to those of cluster-config/local.yaml. */
   times?: Partial<NodeTimes>;
-  /** Nodes keep metrics, logs and traces: most tests ask for none, and each node would have a process for them. */
+  /**
+   * Whether nodes store metrics, logs and traces. This is off by default, because most tests need none and each node
+   * would run an extra process.
+   */
   telemetry?: true;
 }
 
@@ -53,18 +56,18 @@ export interface Lab {
   data: string;
   port: number;
   kontiki: (...args: string[]) => Promise<Output>;
-  /** A command that is not about this lab's cluster as a whole: no --data is added. */
+  /** Runs a `kontiki` command that does not address this lab's cluster as a whole, so no --data is added. */
   tool: (...args: string[]) => Promise<Output>;
   kubectl: (...args: string[]) => Promise<Output>;
-  /** kubectl against one node's own port. */
+  /** Runs kubectl against one node's own port. */
   kubectlAt: (node: string, ...args: string[]) => Promise<Output>;
-  /** Any program inside the lab's network namespace. */
+  /** Runs any program inside the lab's network namespace. */
   exec: (program: string, ...args: string[]) => Promise<Output>;
-  /** The same with text on its standard input. */
+  /** Like `exec`, with text on the program's standard input. */
   execWith: (input: string, program: string, ...args: string[]) => Promise<Output>;
-  /** kubectl with text on its standard input. */
+  /** Runs kubectl with the YAML on its standard input. */
   apply: (yaml: string) => Promise<Output>;
-  /** The command of `up`. */
+  /** The command line that `up` runs. */
   upCommand: readonly string[];
   up: (...args: string[]) => Promise<Output>;
   status: () => Promise<ClusterStatus>;
@@ -82,19 +85,19 @@ export function canMakeNetns(): boolean {
   const ip = findProgram('ip');
   if (!isRoot || !ip) return false;
   try {
-    // A name of its own: test files ask side by side, in threads of one process.
+    // Use a unique name, because test files probe concurrently from threads of one process.
     const probe = `${PREFIX}${process.pid}-${Math.random().toString(36).slice(2, 7)}`;
     execFileSync(ip, ['netns', 'add', probe]);
     execFileSync(ip, ['netns', 'del', probe]);
     return true;
   } catch {
-    return false; // A container without the right to make namespaces.
+    return false; // This is a container without permission to create namespaces.
   }
 }
 
 /**
- * The environment for programs of a lab. Authorities beside Node's own, which some machines need for downloads, would be read by each command:
- * an eighth of its time.
+ * Returns the environment for a lab's programs. It drops the extra CA certificates that some machines need for
+ * downloads, because reading them would take an eighth of each command's time.
  */
 export const inherited = (): NodeJS.ProcessEnv => ({ ...process.env, NODE_EXTRA_CA_CERTS: undefined });
 
@@ -106,9 +109,11 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** Below the ports that the kernel gives to outgoing connections, which come and go. */
+/**
+ * The range of ports for labs. It lies below the kernel's ephemeral ports, which outgoing connections take at any time.
+ */
 const PORTS = { from: 12_000, to: 31_000, step: 20 };
-/** What `up` uses: the shared port and one a node, and as many for the peer links a thousand above. */
+/** The port offsets that `up` uses: the shared port, one per node, and as many again 1000 higher for the peer links. */
 const PORTS_USED = [0, 1000].flatMap((above) => Array.from({ length: 10 }, (_, i) => above + i));
 
 async function freePorts(): Promise<number> {
@@ -124,7 +129,9 @@ async function freePorts(): Promise<number> {
 
 export const createLab = (options: LabOptions): Promise<Lab> => inTurn((turn) => makeLab(options, turn));
 
-/** For a test that holds one turn for many labs, which mostly wait. */
+/**
+ * Creates a lab without taking a cluster slot (see turn.ts), for a test that holds one slot for many mostly idle labs.
+ */
 export const createLabWithoutTurn = (options: LabOptions): Promise<Lab> =>
   makeLab(options, { release: () => Promise.resolve() });
 
@@ -216,19 +223,22 @@ async function makeLab(options: LabOptions, turn: Pick<Ownership, 'release'>): P
   };
 }
 
-/** Deadlines below are those of a quiet machine; CI has two cores for clusters of three, and waits only when something fails. */
+/**
+ * The factor by which deadlines are stretched. They are written for an idle machine, but CI runs clusters of three on
+ * two cores. The extra time is spent only when something fails.
+ */
 const PATIENCE = 4;
 
 /**
- * Until the next question. What is waited for needs the processor more than who asks, and a kubectl each time would take half a core:
- * whoever has waited for long can wait a little longer.
+ * Returns the pause before the next poll, which grows with the time already waited. The awaited work needs the CPU more
+ * than the poller does, and running kubectl constantly would take half a core.
  */
 export function pauseMs(beganMs: number, askedMs: number): number {
   const nowMs = performance.now();
   return Math.min(Math.max(2 * (nowMs - askedMs), (nowMs - beganMs) / 6, 100), 2000);
 }
 
-/** Poll until `check` gives something; the message says what was waited for and what was last seen. */
+/** Polls until `check` returns a value. The timeout message says what was awaited and what was last seen. */
 export async function eventually<T>(
   what: string,
   deadlineMs: number,
@@ -254,15 +264,15 @@ export async function eventually<T>(
   }
 }
 
-/** A long-running program of the lab, killed by the caller. */
+/** Starts a long-running program in the lab. The caller must stop it. */
 export function background(
   lab: Lab,
   program: string,
   ...args: string[]
 ): {
   stop: () => void;
-  /** Its exit code. */ end: (signal: NodeJS.Signals) => Promise<number | null>;
-  /** The same, when it ends by itself. */
+  /** Sends the signal and returns the program's exit code. */ end: (signal: NodeJS.Signals) => Promise<number | null>;
+  /** Resolves with the exit code when the program exits by itself. */
   exited: Promise<number | null>;
   output: () => string;
 } {

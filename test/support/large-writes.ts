@@ -1,4 +1,7 @@
-/** A worker that writes large bodies one after the other over one HTTP/1.1 connection: the server's loop is another. */
+/**
+ * A worker thread that writes large bodies in sequence over one HTTP/1.1 connection, so that it does not share the
+ * server's event loop.
+ */
 import { Agent, request } from 'node:https';
 import { parentPort, workerData } from 'node:worker_threads';
 

@@ -1,4 +1,7 @@
-/** The text of docs/reference/lifecycles.md: a chart of every machine, and the states of the other kinds. */
+/**
+ * Generates the text of docs/reference/lifecycles.md: a chart of every state machine, and the states of the other
+ * kinds.
+ */
 import type { AnyStateMachine } from 'xstate';
 import { ANY_STATE, chartOf, graphOf, listOf } from '#actors/chart.ts';
 import { containerMachine } from '#actors/container/container.ts';

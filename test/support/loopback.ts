@@ -1,4 +1,4 @@
-/** An HTTPS server of the test's own on the loopback, which answers in JSON. */
+/** A loopback HTTPS server for tests, which responds in JSON. */
 import type { ExecutionContext } from 'ava';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
@@ -8,11 +8,11 @@ export interface Loopback {
   http: ReturnType<typeof createHttp>;
   url: string;
   authorityPem: string;
-  /** From now on nobody answers there. */
+  /** Stops the server, so that nothing responds at its address. */
   stop(): Promise<void>;
 }
 
-/** `undefined` is answered with 404, and a promise when it is kept. */
+/** Starts the server. A handler result of `undefined` becomes a 404, and a promise is awaited before responding. */
 export async function loopback<Body = unknown>(
   t: ExecutionContext,
   answer: (request: HttpRequest, body: Body) => object | undefined | Promise<object>,

@@ -1,9 +1,9 @@
-/** A machine of a lab loses its power. */
+/** Simulates a power loss on one machine of a lab. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Lab } from './lab.ts';
 
-/** Ends at once all that runs there: node, containers and volume process. */
+/** Kills at once everything that runs on the machine: the node, its containers and its volume process. */
 export function loseMachine({ data }: Lab, node: string): void {
   const folder = join(data, node);
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid);
@@ -12,11 +12,11 @@ export function loseMachine({ data }: Lab, node: string): void {
       const [words, environment] = ['cmdline', 'environ'].map((file) => readFileSync(`/proc/${pid}/${file}`, 'latin1'));
       return `${words}\0`.includes(`${folder}\0`) || `${words}${environment}`.includes(`${folder}/`);
     } catch {
-      return false; // It has ended meanwhile.
+      return false; // The process has exited in the meantime.
     }
   };
   const parents = new Map(pids.map((pid) => [pid, parentOf(pid)]));
-  // PostgreSQL writes other words over those that its processes were started with.
+  // Match descendants by parent, because PostgreSQL overwrites the command lines of its processes.
   const isBelow = (pid: string | undefined): boolean =>
     pid !== undefined && (lost.has(pid) || isBelow(parents.get(pid)));
   const lost = new Set(pids.filter(isOfNode));
@@ -25,7 +25,7 @@ export function loseMachine({ data }: Lab, node: string): void {
     try {
       process.kill(pid, 'SIGKILL');
     } catch {
-      // It has ended with another one.
+      // The process has already exited together with another one.
     }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Several machines on one: each has a network, processes, mounts and a Docker engine of its own, and runs one node. They are
- * joined by a switch and a router, whose links can be cut, one way too.
+ * Simulates several machines on one host. Each has its own network, processes, mounts and Docker engine, and runs one
+ * node. They are connected by a switch and a router, whose links can be cut, even in only one direction.
  *
  *   m1 ─┐                          m1, m2 and any from m4 on share a subnet; m3 is behind the router
  *   m2 ─┴ br0 (switch) ─ router ─ m3
@@ -29,9 +29,9 @@ import { reap, removeCgroups, removeTree } from './reap.ts';
 import { inTurn } from './turn.ts';
 
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
-/** Whoever has no rights: Debian's nobody. */
+/** The uid of Debian's unprivileged user nobody. */
 const NOBODY = 65_534;
-/** Shorter than those of a real cluster, so that a test sees a machine fail. */
+/** Node timings that are shorter than a real cluster's, so that a test sees a machine fail soon. */
 const TIMES = {
   leaseRenewMs: 1000,
   nodeGraceMs: 6000,
@@ -43,7 +43,7 @@ const TIMES = {
 export interface Container {
   id: string;
   createdAt: string;
-  /** On its machine. */
+  /** The container's pid inside its machine. */
   pid: number;
 }
 
@@ -55,31 +55,31 @@ interface Inspected {
 export interface Machine {
   name: string;
   ip: string;
-  /** The data directory of its node. */
+  /** The data directory of the machine's node. */
   data: string;
-  /** The running containers of Pods, the oldest first. */
+  /** Returns the running Pod containers, oldest first. */
   containers: () => Promise<Container[]>;
-  /** Any program on it. */
+  /** Runs any program on the machine. */
   exec: (program: string, ...args: string[]) => Promise<Output>;
   startEngine: () => Promise<void>;
-  /** kill -9 of dockerd; containers go on. */
+  /** Kills dockerd with SIGKILL; its containers keep running. */
   killEngine: () => Promise<void>;
   startNode: () => Promise<void>;
   killNode: () => Promise<void>;
-  /** SIGTERM; resolves when the node has exited. */
+  /** Sends SIGTERM to the node, and resolves when it has exited. */
   stopNode: () => Promise<void>;
-  /** Everything on it is gone at once; its disk stays. */
+  /** Kills everything on the machine at once. Its disk is kept. */
   powerOff: () => Promise<void>;
   powerOn: () => Promise<void>;
-  /** The same without the node. */
+  /** Like `powerOn`, but without starting the node. */
   boot: () => Promise<void>;
-  /** While it is off: its engine forgets the containers that it had. */
+  /** Makes the machine's engine forget its containers. Call it while the machine is off. */
   loseContainers: () => void;
-  /** Any command of Kontiki for its data, as the user of its node. */
+  /** Runs a `kontiki` command on the machine's data directory, as the node's user. */
   kontiki: (...args: string[]) => Promise<Output>;
-  /** `kontiki down`: the node ends, with its containers and networks. */
+  /** Runs `kontiki down`, which stops the node with its containers and networks. */
   down: () => Promise<Output>;
-  /** What the node has said. */
+  /** Returns the node's log output. */
   log: () => string;
 }
 
@@ -90,14 +90,14 @@ export interface Machines {
   kubectl: (...args: string[]) => Promise<Output>;
   apply: (yaml: string) => Promise<Output>;
   kontiki: (...args: string[]) => Promise<Output>;
-  /** Packets from the first to the second are lost: all, or so many of 100. */
+  /** Drops packets from `from` to `to`: all of them, or `percent` per cent. */
   cut: (from: Machine, to: Machine, percent?: number) => void;
   heal: () => void;
-  /** What the run has left on this machine, after `close`. */
+  /** Powers off all machines and removes what the run has left on this host. */
   close: () => Promise<void>;
 }
 
-/** Why machines cannot be made here; undefined when they can. */
+/** Returns why machines cannot be created on this host, or undefined if they can. */
 export function whyNoMachines(): string | undefined {
   if (!canMakeNetns()) return 'root, and the right to make namespaces';
   const missing = ['ip', 'nft', 'dockerd', 'tini', 'unshare', 'nsenter'].filter(
@@ -109,13 +109,16 @@ export function whyNoMachines(): string | undefined {
 
 export interface MachinesOptions {
   count?: number;
-  /** Of each node, beside what it needs. */
+  /** Extra settings for each node. */
   settings?: object;
-  /** The last so many of them are agents. */
+  /** The number of machines, counted from the last, that run agents. */
   agents?: number;
-  /** Nodes run as nobody: processes, without an engine and without rights on the network. */
+  /** Whether nodes run as nobody, with Pods as processes, without an engine or network privileges. */
   unprivileged?: boolean;
-  /** The second machine has its data on a disk of its own with so many MB, which is lost when it is switched off. */
+  /**
+   * If set, the second machine keeps its data on a separate disk of this many MB, which is lost when it is switched
+   * off.
+   */
   smallDiskMb?: number;
 }
 
@@ -138,7 +141,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
   ip('-n', lan, 'address', 'add', '10.99.0.254/24', 'dev', 'br0');
   ip('-n', lan, 'link', 'set', 'br0', 'up');
   execFileSync('ip', ['netns', 'exec', lan, 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward']);
-  // As in most clouds: the router takes packets of machines only, none of Pods.
+  // As in most clouds, the router forwards only packets from machine addresses, not from Pod addresses.
   const strange = 'ip saddr != 10.99.0.0/16 drop';
   lanNft(
     `table ip router { chain f { type filter hook forward priority 0; iifname "p3" ${strange}; oifname "p3" ${strange}; }; }\n`,
@@ -203,7 +206,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
     const end = async (child: ChildProcess | undefined): Promise<void> => {
       if (!child || child.exitCode !== null || child.signalCode !== null) return;
       const gone = once(child, 'exit');
-      // What it started inside outlives nsenter: the program itself has to be ended.
+      // Kill the program itself, because a process started through nsenter outlives nsenter.
       for (const pid of childrenOf(child.pid ?? 0)) process.kill(pid, 'SIGKILL');
       child.kill('SIGKILL');
       await gone;
@@ -226,7 +229,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
       exec: (program, ...args) => run([...inside(), 'env', `DOCKER_HOST=${socket}`, program, ...args]),
       log: () => said,
       async startEngine() {
-        // One that was killed leaves its pid file, and may be there as a zombie for a while.
+        // Remove the pid file first. A killed dockerd leaves it behind and may linger as a zombie for a while.
         engine = launch(
           ...['sh', '-c', 'rm -f /run/docker.pid; exec "$@"', 'sh', findProgram('dockerd') ?? ''],
           ...[
@@ -274,9 +277,10 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
         for (const pid of childrenOf(init.pid ?? 0)) process.kill(pid, 'SIGKILL');
         await gone;
         init = undefined;
-        // The network of a machine forgets all when it is switched off; here only its processes would.
+        // Delete the network namespace, because a real machine loses its network state when it is switched off.
         ip('netns', 'del', netns);
-        // Connections whose other end is off, too, would keep the network, and with it its port, for minutes.
+        // Delete the link explicitly. Connections to another powered-off machine would keep the namespace, and so its
+        // switch port, alive for minutes.
         await run(['ip', '-n', lan, 'link', 'del', `p${at}`]);
         const ports = execFileSync('ip', ['-n', lan, 'link'], { encoding: 'utf8' });
         if (ports.includes(` p${at}@`)) throw new Error(`${name} is still plugged in`);
@@ -333,7 +337,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
     );
 
   async function close(): Promise<void> {
-    for (const machine of all) await machine.powerOff().catch(() => undefined); // It never came up.
+    for (const machine of all) await machine.powerOff().catch(() => undefined); // The machine may never have come up.
     for (const name of readdirSync('/run/netns')) if (name.startsWith(id)) ip('netns', 'del', name);
     removeCgroups(id);
     removeTree(directory);
@@ -352,7 +356,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
       settle(machine, { server: `https://${first.ip}:6443`, token });
       await machine.startNode();
     }
-    // One program that watches, since each start of kubectl is work for those who are waited for.
+    // Use one watching kubectl, because each kubectl start adds load on the nodes being waited for.
     const ready = ['--for=condition=Ready', '--timeout=60s', ...all.map(({ name }) => `node/${name}`)];
     await eventually('all nodes to be ready', 60_000, async () => (await kubectl('', ['wait', ...ready])).code === 0);
   } catch (error) {
@@ -371,7 +375,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
       const chance = percent < 100 ? `numgen random mod 100 < ${percent} ` : '';
       const a = all.indexOf(from) + 1;
       const b = all.indexOf(to) + 1;
-      // Through the router Pods travel between the addresses of machines; on the switch they have their own.
+      // Through the router, Pod traffic carries the machines' addresses; on the switch it carries the Pods' own.
       const [family, which] =
         a !== 3 && b !== 3
           ? ['bridge', `iifname "p${a}" oifname "p${b}"`]
@@ -386,7 +390,7 @@ async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<
   };
 }
 
-/** Without a program of its own: many tests ask again and again. */
+/** Queries the engine's socket directly instead of starting a process, because many tests poll. */
 function askEngine(socketPath: string, path: string): Promise<string> {
   return new Promise((resolve, reject) => {
     get({ socketPath, path }, (response) => {
@@ -402,6 +406,6 @@ function childrenOf(pid: number): number[] {
     const text = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8');
     return text.trim().split(/\s+/).filter(Boolean).map(Number);
   } catch {
-    return []; // It has ended.
+    return []; // The process has exited.
   }
 }

@@ -1,4 +1,7 @@
-/** One host with many actors that do what most do: something is written once, seen, and then nothing happens for long. */
+/**
+ * Benchmarks one actor host with many typical actors: each writes once, sees its write, and then stays idle for a long
+ * time.
+ */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { lifeOf } from '#actors/life.ts';
@@ -14,9 +17,9 @@ const EVENTS = 3;
 
 export interface ManyActors {
   host: ActorHost;
-  /** Of memory, for each settled object beside itself. */
+  /** The memory overhead per settled object, not counting the object itself. */
   bytesEach: number;
-  /** Of the processor, for each event, the write not counted. */
+  /** The CPU time per event, not counting the write. */
   microsecondsEach: number;
 }
 
@@ -44,13 +47,13 @@ export async function manyActors(count: number): Promise<ManyActors> {
   });
   host.start(1);
   const keys = [...objects.keys()];
-  // What the test itself keeps is there before.
+  // Grow the test's own set first, so that it is not part of the measurement.
   for (const key of keys) written.add(key);
   written.clear();
   const before = heapBytes();
   const cpu = process.cpuUsage();
   for (let event = 0; event < EVENTS; event += 1) {
-    // Made anew each time, as by an informer.
+    // Create a new object for each event, as an informer does.
     for (let at = 0; at < count; at += 1) {
       const object = objects.get(`default/web-${at}`)!;
       host.changed(`default/web-${at}`, { resource: PODS, type: 'MODIFIED', object, previous: object });

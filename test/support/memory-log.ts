@@ -1,4 +1,4 @@
-/** A log that keeps its lines, for tests that read or ignore them. */
+/** A log that keeps its lines in memory, for tests that read or ignore them. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { logOf } from '#src/base/log.ts';
@@ -8,7 +8,7 @@ export interface MemoryLog extends Log {
   lines: { level: LogLevel; message: string; fields: LogFields | undefined }[];
 }
 
-/** With a test's clock its problems begin and expire in that clock's time. */
+/** Creates the log. With a test's clock, its problems begin and expire in that clock's time. */
 export function memoryLog(
   clock: Pick<Clock, 'monotonicMs' | 'wallMs'> = { monotonicMs: () => 0, wallMs: () => 0 },
 ): MemoryLog {

@@ -1,4 +1,4 @@
-/** A cluster of one without consensus: every proposal is applied at once, every read is confirmed. */
+/** A single in-memory replica without consensus: every proposal is applied at once, and every read is confirmed. */
 import type { Command, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Reader } from '#src/base/store/view.ts';
@@ -9,18 +9,18 @@ export interface MemoryReplica {
   store: Store;
   proposer: Proposer;
   reader: Reader;
-  /** The term of the entries from now on. */
+  /** Sets the term of all later entries. */
   setTerm(term: number): void;
-  /** How long ago a quorum confirmed the state; undefined: never. */
+  /** Sets how long ago a quorum confirmed the state; undefined means never. */
   setAge(ms: number | undefined): void;
   compact(revision: number): void;
-  /** What one proposal holds; the real limit is in bytes. */
+  /** The maximum number of transactions per proposal. The real limit is in bytes. */
   limits: { transactionsMax: number };
-  /** How often linearizable reads were asked for, and proposals made. */
+  /** The number of linearizable reads and of proposals so far. */
   counts: { confirmed: number; proposed: number };
-  /** Called once before the next proposal is applied: somebody is faster. */
+  /** Runs `act` once just before the next proposal is applied, to simulate a competing write. */
   interfere(act: () => Promise<unknown>): void;
-  /** The local state stays behind from now on, until a read is confirmed or a proposal applied. */
+  /** Makes the local state lag from now on, until a read is confirmed or a proposal is applied. */
   lag(): void;
   /** Apply transactions as another node would. */
   apply(transactions: Transaction[]): TransactionResult[];
@@ -28,7 +28,7 @@ export interface MemoryReplica {
 
 const SESSION = 'test';
 
-/** `keepsLog`: so that its state can lag behind; a large run has no use for it. */
+/** Creates the replica. `keepsLog` is needed for `lag`; large runs can turn it off. */
 export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}): MemoryReplica {
   const store = createStore();
   let term = 1;

@@ -1,4 +1,4 @@
-/** The metrics history over a small list of series, asked as a node asks its telemetry process. */
+/** A metrics history over a small list of series, queried the way a node queries its telemetry process. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { createApi, type ApiQuestion } from '#src/telemetry/api/prometheus.ts';
 import type { Series, SeriesStore } from '#src/telemetry/series/series.ts';
@@ -8,7 +8,7 @@ import { memorySource } from '#test/telemetry/promql-data.ts';
 const SAMPLE_MS = 30_000;
 const KEPT_MS = 10 * 60_000;
 
-/** A series of the last ten minutes; `valueAt` gets seconds since 1970. */
+/** Builds a series for the last ten minutes. `valueAt` gets the time in seconds since 1970. */
 export function recentSeries(
   nowMs: number,
   labels: Record<string, string>,

@@ -1,13 +1,13 @@
 /**
- * Tests of real parts that may be missing on a developer's machine: reported as skipped with the
- * reason there, and failed under CI, which installs the parts (.ci/run).
+ * Declares tests that need real programs which a developer's machine may lack. There they are reported as skipped with
+ * the reason; under CI, which installs the programs (.ci/run), they fail.
  */
 import test, { type ExecutionContext } from 'ava';
 
 type Body = (t: ExecutionContext) => void | Promise<void>;
 type Declare = (title: string, body: Body) => void;
 
-/** `needs('docker', found)('title', async (t) => …)` */
+/** Declares a test that needs `part`. Usage: `needs('docker', found)('title', async (t) => …)`. */
 export function needs(part: string, present: boolean, options: { serial?: boolean } = {}): Declare {
   return (title, body) => {
     if (present) {

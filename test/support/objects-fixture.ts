@@ -1,6 +1,7 @@
 /**
- * Objects in a real store, which are read, listed and watched as the registry does it. They are stored as they are sent: without
- * defaults, rules, admission and permissions. This loads a third of what `apiFixture` does, and serves tests of whoever reads.
+ * Test fixture: objects in a real store, which are read, listed and watched as the registry does. They are stored as
+ * sent, without defaults, validation, admission or authorization. It loads a third of the code that `apiFixture` does,
+ * and suits tests of components that only read.
  */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { findKind, kindOf, KINDS, type Kind } from '#src/api/kinds.ts';
@@ -34,11 +35,11 @@ export interface ObjectsFixture {
   replica: MemoryReplica;
   admin: Client;
   log: ReturnType<typeof createSimLog>;
-  /** Lets virtual time run until it settles. */
+  /** Runs virtual time until the promise settles. */
   run: <T>(promise: Promise<T>) => Promise<T>;
 }
 
-/** Custom resources are left to `apiFixture`. */
+/** The served kinds, which are only the built-in ones. Use `apiFixture` for custom resources. */
 const BUILT_IN: ServedKinds = {
   all: () => KINDS,
   find: findKind,

@@ -8,10 +8,13 @@ const iptables = findProgram('iptables-nft');
 export const OLD_NETFILTER = "Debian 11's iptables and nft in KONTIKI_OLD_NETFILTER (.ci/old-netfilter)";
 export const hasOldNetfilter = folder !== undefined && iptables !== undefined;
 
-/** Version 0.9.8. */
+/** The path of nft 0.9.8. */
 export const oldNft = `${folder}/bin/nft`;
 
-/** Runs the rest of a command with iptables 1.8.7 in place of the machine's, if it is there. Needs a mount namespace of its own. */
+/**
+ * A command prefix that runs the command with iptables 1.8.7 in place of the machine's, if available. It needs its own
+ * mount namespace.
+ */
 export const withOldIptables: string[] =
   folder !== undefined && iptables !== undefined
     ? [

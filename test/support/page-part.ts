@@ -1,4 +1,6 @@
-/** The parts of pages that scripts write, each between two comments that name its script. */
+/**
+ * Reads and writes the generated sections of documentation pages. Each lies between two comments that name its script.
+ */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 
 const DOCS = new URL('../../docs/', import.meta.url);

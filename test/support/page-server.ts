@@ -1,4 +1,4 @@
-/** The dashboard at a real port, over a store without consensus and without kubelets: for what people see in a browser. */
+/** Serves the dashboard on a real port, over a store without consensus and without kubelets, for browser tests. */
 import { createCache } from '#src/client/cache.ts';
 import { createClusters } from '#src/dashboard/clusters.ts';
 import { createDashboard, type DashboardOptions } from '#src/dashboard/dashboard.ts';
@@ -19,7 +19,7 @@ import type { OidcSettings } from '#src/server/registry/config.ts';
 export interface PageServer extends RealServer {
   /** The address of the page. */
   url: string;
-  /** The same, with a login of an administrator that works once. */
+  /** Returns the page's address with a one-time administrator login. */
   login(): Promise<string>;
 }
 

@@ -1,4 +1,7 @@
-/** pebble as a program, for a network namespace of its own: `node test/support/pebble-alone.ts HTTP-PORT ADDRESS`. */
+/**
+ * Runs pebble as a standalone program, for use in a separate network namespace: `node test/support/pebble-alone.ts
+ * HTTP-PORT ADDRESS`.
+ */
 import { startPebble } from './pebble.ts';
 
 const [httpPort, address] = process.argv.slice(2);

@@ -1,6 +1,6 @@
 /**
- * Debian's pebble: a certificate authority that speaks ACME, for tests. It and all names that it asks for are on loopback, so no
- * request leaves the machine.
+ * Starts Debian's pebble, an ACME certificate authority for tests. It and all names that it validates are on loopback,
+ * so no request leaves the machine.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,15 +18,16 @@ const HOST = '127.0.0.1';
 export const pebblePath = findProgram('pebble');
 
 export interface Pebble {
-  /** URL of its directory. */
+  /** The URL of pebble's ACME directory. */
   directory: string;
-  /** The authority that its own certificate is from; those that it issues are from another one. */
+  /** The CA of pebble's own serving certificate. The certificates that pebble issues come from a different CA. */
   authorityPem: string;
   stop: () => Promise<void>;
 }
 
 /**
- * `httpPort`: where it asks for challenges, at every name; `address`: of every name. `externalAccounts`: it knows only these, with their keys.
+ * Starts pebble. It requests challenges at `httpPort`, and every name resolves to `address`. With `externalAccounts`,
+ * it accepts only those accounts and their keys.
  */
 export async function startPebble(
   httpPort: number,
@@ -63,7 +64,7 @@ export async function startPebble(
   writeFileSync(config, JSON.stringify({ pebble }));
   const names = await answerNames(address);
   const child = spawn(pebblePath ?? 'pebble', ['-config', config, '-dnsserver', `${HOST}:${names.port}`], {
-    // It waits before it checks a name, and refuses good requests now and then, unless told otherwise.
+    // Turn off pebble's default delay before validation and its random rejection of valid requests.
     env: { ...process.env, PEBBLE_VA_NOSLEEP: '1', PEBBLE_WFE_NONCEREJECT: '0', PEBBLE_AUTHZREUSE: '0' },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
@@ -89,7 +90,7 @@ export async function startPebble(
   };
 }
 
-/** Every name has this address, but for those that end with `.lost`, which do not exist. */
+/** Starts a DNS server that resolves every name to this address, except names ending in `.lost`, which do not exist. */
 async function answerNames(data: string): Promise<{ port: number; close: () => void }> {
   const socket = createSocket('udp4');
   socket.on('message', (question, from) => {

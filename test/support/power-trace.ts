@@ -1,6 +1,6 @@
 /**
- * A power cut for programs that write real files: of all that was written only that is left which was synced, under names whose
- * directory was synced. For the whole process, so a test file that uses it is serial.
+ * Simulates a power cut for programs that write real files. Only synced data survives, and only under names whose
+ * directory was synced. The tracing affects the whole process, so a test file that uses it must be serial.
  */
 import fs from 'node:fs';
 import promises from 'node:fs/promises';
@@ -8,14 +8,16 @@ import { syncBuiltinESMExports } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
 
 export interface PowerTrace {
-  /** What is not durable is empty, as file systems leave a new file, or gone. */
+  /**
+   * Simulates the power cut: a file that is not durable is left empty, as file systems leave a new file, or is removed.
+   */
   cut(): void;
   end(): void;
 }
 
-/** From now on, for all files below `root`. */
+/** Starts tracing all files under `root`. */
 export function tracePower(root: string): PowerTrace {
-  /** By inode: renames and links keep it. */
+  /** The synced content of each file, keyed by inode, so that it survives renames and links. */
   const synced = new Map<number, Buffer>();
   const durableNames = new Map<string, number>();
   const original = { open: promises.open };

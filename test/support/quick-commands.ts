@@ -1,4 +1,7 @@
-/** A lab whose commands of `kontiki` share a process. That a command runs and ends in one of its own is seen by tests that use `createLab`. */
+/**
+ * A lab whose `kontiki` commands share one process. Tests that use `createLab` cover commands that run and exit in
+ * their own process.
+ */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -39,7 +42,7 @@ export async function createQuickLab(options: Omit<LabOptions, 'user' | 'hide'>)
     return started;
   };
   const tool = (...args: string[]): Promise<Output> => {
-    // A node ends its process.
+    // Run `server` in its own process, because a node exits its process.
     if (args[0] === 'server') return lab.tool(...args);
     return new Promise((resolve) => {
       child ??= start();
@@ -60,7 +63,7 @@ export async function createQuickLab(options: Omit<LabOptions, 'user' | 'hide'>)
       return JSON.parse(stdout) as ClusterStatus;
     },
     async close() {
-      // The lab would start a process for it.
+      // Run `down` here, because the lab would start a new process for it.
       const shape = join(lab.data, 'cluster.json');
       if (child !== undefined && existsSync(shape) && (await kontiki('down')).code === 0) rmSync(shape);
       child?.kill('SIGKILL');

@@ -1,4 +1,4 @@
-/** Tells from the source of a test file whether it starts browsers, clusters, engines or other programs. */
+/** Detects from a test file's source whether it starts browsers, clusters, engines or other programs. */
 
 const REAL_PROGRAMS: [string, RegExp][] = [
   ['browsers', /playwright-core|launchBrowser|dashboardLab/],
@@ -7,6 +7,6 @@ const REAL_PROGRAMS: [string, RegExp][] = [
   ['programs of others', /needs\(\s*['"`][^'"`]*(?:Docker|kubectl|prometheus|pebble|npm|nft|WireGuard)|clients\//],
 ];
 
-/** What kind of programs a test file starts, if any. */
+/** Returns the kind of programs that a test file starts, if any. */
 export const realProgramsIn = (source: string): string | undefined =>
   REAL_PROGRAMS.find(([, sign]) => sign.test(source))?.[0];

@@ -1,4 +1,4 @@
-/** The API server behind a real TLS port on loopback, over a memory replica: for tests that speak bytes. */
+/** The API server on a real loopback TLS port, over an in-memory replica, for tests that send raw bytes. */
 import { createRandom } from '#src/drivers/random.ts';
 import { createApiServer, type ApiServerOptions } from '#src/server/apiserver/apiserver.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -20,17 +20,20 @@ export interface RealServer {
   registry: Registry;
   replica: MemoryReplica;
   authorityPem: string;
-  /** Of system:masters. */
+  /** A client certificate in the group system:masters. */
   certificatePem: string;
   privateKeyPem: string;
-  /** A client's certificate by the same authority, which has ended a moment ago. */
+  /** Issues a client certificate from the same CA that expired a moment ago. */
   issueEnded(): Promise<{ certificatePem: string; privateKeyPem: string }>;
   stop(): Promise<void>;
 }
 
 type Made = Pick<RegistryPorts, 'clock' | 'random' | 'log' | 'reader'> & { registry: Registry };
 
-/** `more`: of the registry; `extra` may need what was made before it. */
+/**
+ * Starts the server. `more` holds options for the registry. `extra` holds options for the server, or a function that
+ * builds them from the parts created so far.
+ */
 export async function realServer(
   extra: Partial<ApiServerOptions> | ((made: Made) => Partial<ApiServerOptions>) = {},
   { config, ...more }: Partial<RegistryPorts> & { config?: Partial<RegistryConfig> } = {},

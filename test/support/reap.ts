@@ -1,4 +1,4 @@
-/** Removes what end-to-end runs that have died left: processes, namespaces, cgroups, mounts, directories. */
+/** Removes what dead end-to-end runs left behind: processes, namespaces, cgroups, mounts and directories. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { devicesBelow } from '#src/volumes/process/device.ts';
 
-/** Everything of a run is named by this and the pid of its test file. */
+/** The prefix of the names of all of a run's resources, followed by the pid of its test file. */
 export const PREFIX = 'kt-e2e-';
 const CGROUPS = '/sys/fs/cgroup';
 
@@ -14,7 +14,7 @@ function childrenOf(path: string): string[] {
   return readdirSync(path, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? [entry.name] : []));
 }
 
-/** An engine leaves them, empty. */
+/** Removes a run's cgroups, which an engine leaves behind empty. */
 export function removeCgroups(name: string): void {
   const remove = (path: string): void => {
     for (const entry of readdirSync(path, { withFileTypes: true }))
@@ -32,11 +32,11 @@ function isAlive(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch {
-    return false; // Gone.
+    return false; // The process no longer exists.
   }
 }
 
-/** Remove what runs that have died left: namespaces, their processes, directories. */
+/** Removes what dead runs left behind: namespaces, their processes, and directories. */
 export function reap(): void {
   const netnsDirectory = '/run/netns';
   const owned = (name: string): number => Number(/^kt-e2e-(\d+)-/.exec(name)?.[1] ?? 0);
@@ -47,7 +47,7 @@ export function reap(): void {
   for (const name of existsSync(netnsDirectory) ? readdirSync(netnsDirectory) : []) {
     if (dead(name)) execFileSync(findProgram('ip') ?? 'ip', ['netns', 'del', name]);
   }
-  // In version 2 the root has files of its own beside the groups.
+  // In cgroup v2 the root also contains files, so list only directories.
   const groups = existsSync(CGROUPS) ? childrenOf(CGROUPS) : [];
   const inGroups = groups.flatMap((group) => [group, ...childrenOf(join(CGROUPS, group))]);
   for (const name of new Set(inGroups)) if (dead(name)) removeCgroups(name);
@@ -56,7 +56,7 @@ export function reap(): void {
   }
 }
 
-/** Every process whose environment fits; children of a lab inherit its id. */
+/** Kills every process whose environment matches. A lab's child processes inherit its id. */
 export function killWhere(fits: (environment: string) => boolean): void {
   for (const entry of readdirSync('/proc')) {
     const pid = Number(entry);
@@ -64,16 +64,18 @@ export function killWhere(fits: (environment: string) => boolean): void {
     try {
       if (fits(readFileSync(`/proc/${pid}/environ`, 'latin1'))) process.kill(pid, 'SIGKILL');
     } catch {
-      // Ended meanwhile, or not ours to read.
+      // The process has exited, or we may not read its environment.
     }
   }
 }
 
-/** With what is still mounted below it: the volumes of Pods whose node was killed. */
+/**
+ * Removes a directory along with anything still mounted under it, such as the volumes of Pods whose node was killed.
+ */
 export function removeTree(directory: string): void {
   const mounts = existsSync('/proc/mounts') ? readFileSync('/proc/mounts', 'utf8').split('\n') : [];
   const below = mounts.map((line) => line.split(' ')[1] ?? '').filter((path) => path.startsWith(`${directory}/`));
-  // Without its folder nobody finds a device any more.
+  // Find the devices first, because they cannot be found once their folder is gone.
   const devices = below.length > 0 ? devicesBelow(directory) : [];
   for (const path of below.toReversed()) execFileSync('umount', ['-l', path]);
   for (const { device } of devices) execFileSync('losetup', ['-d', device], { timeout: 10_000 });

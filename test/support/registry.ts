@@ -1,6 +1,7 @@
 /**
- * A registry of images with logins, in a network namespace of its own, where the engines of a test are started beside it. It speaks
- * as much of the distribution API as pulls need: at port 5000 with Basic logins, at port 5001 with Bearer tokens.
+ * An image registry with authentication, in its own network namespace, in which a test also starts its engines. It
+ * implements as much of the distribution API as pulls need: with Basic auth on port 5000 and Bearer tokens on port
+ * 5001.
  */
 import { spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
@@ -12,16 +13,19 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 
 export const BASIC = '127.0.0.1:5000';
 export const BEARER = '127.0.0.1:5001';
-/** Who may have `private/…` with the password `secret`; `public/…` is for everybody at BEARER. */
+/** The users who may pull `private/…` with the password `secret`. Anyone may pull `public/…` at BEARER. */
 export const USERS = ['ann', 'bob'];
 
 export const canStartRegistry = (): boolean =>
   process.getuid?.() === 0 && ['ip', 'unshare', 'nsenter'].every((name) => findProgram(name) !== undefined);
 
 export interface Registry {
-  /** A command that runs where the registry is reached. */
+  /** Wraps a command so that it runs in the registry's network namespace. */
   beside: (program: string, args: readonly string[]) => [string, string[]];
-  /** By whom manifests were asked for since the last call: `ann private/app`, `- public/app` or `refused private/app`. */
+  /**
+   * Returns the manifest requests since the last call, each with its user: `ann private/app`, `- public/app` or
+   * `refused private/app`.
+   */
   asked(): Promise<string[]>;
   stop(): Promise<void>;
 }
@@ -51,7 +55,7 @@ interface Blob {
   bytes: Buffer;
 }
 
-/** One image, which all repositories have under every tag but `absent`. */
+/** Builds the one image that all repositories serve under every tag except `absent`. */
 async function contentOf(): Promise<{ manifest: string; blobs: Map<string, Blob> }> {
   const blobs = new Map<string, Blob>();
   const add = (type: string, bytes: Buffer): { mediaType: string; size: number; digest: string } => {
@@ -91,12 +95,12 @@ async function serve(): Promise<void> {
     const { pathname } = new URL(request.url ?? '/', 'http://registry');
     const user = userOf(request.headers.authorization);
     if (pathname === '/token') {
-      // As most do: who asks by OAuth asks again, in the old way.
+      // Like most registries, reject OAuth POST requests. The client then retries with the older GET flow.
       if (request.method !== 'GET') {
         response.writeHead(404).end();
         return;
       }
-      // Somebody without a login gets a token, too, which is nobody's.
+      // A client without credentials also gets a token, which is anonymous.
       const refused = request.headers.authorization !== undefined && user === undefined;
       response.writeHead(refused ? 401 : 200, { 'content-type': 'application/json' });
       response.end(JSON.stringify({ token: `token-of-${user ?? 'nobody'}` }));

@@ -1,10 +1,16 @@
-/** Programs of the second ring (test/ring): in a network of their own, with mounts that vanish with the run. */
+/**
+ * Runs the real-process fault tests of test/ring in their own network namespace, with mounts that disappear when the
+ * run ends.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { canMakeNetns, PROJECT } from './lab.ts';
 import { takeTurn } from './turn.ts';
 
-/** What the program printed as its last line, and what it told on the way. Waits for its turn among the clusters of all tests. */
+/**
+ * Runs a program of test/ring once a cluster slot is free. Returns its last output line, parsed, and its progress
+ * output.
+ */
 export async function runRing<T>(program: string, args: string[] = []): Promise<{ result: T; told: string }> {
   const turn = await takeTurn();
   try {

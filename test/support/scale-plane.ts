@@ -1,6 +1,6 @@
 /**
- * The real control plane (store, registry, cache, controllers, scheduler) in virtual time, with thousands of nodes whose kubelets
- * only say that their Pods run. Time passes while it waits, never while it computes.
+ * The real control plane (store, registry, cache, controllers, scheduler) in virtual time, with thousands of nodes
+ * whose fake kubelets only report their Pods as running. Virtual time passes while it waits, never while it computes.
  */
 import { formatMicroTime, formatTime } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -21,28 +21,28 @@ import { HollowKubelets } from './hollow-kubelets.ts';
 import { memoryReplica } from './memory-replica.ts';
 import { drained } from './virtual.ts';
 
-/** From a proposal to its answer, as with three nodes on SSDs. */
+/** The latency of a proposal, as with three nodes on SSDs. */
 const COMMIT_MS = 2;
-/** History is given up as the replica does it: after so many revisions, which are some 30 MB. */
+/** The number of revisions after which history is compacted, as the real replica does. They amount to about 30 MB. */
 const HISTORY_REVISIONS = 20_000;
 const COMPACT_MS = 1_000;
 const WRITES_A_BATCH = 500;
 
 export interface ScalePlane {
   admin: Client;
-  /** Proposals so far. */
+  /** Returns the number of proposals so far. */
   commits(): number;
   running(): number;
-  /** Without those that are being deleted. */
+  /** Returns the Pods that are not being deleted. */
   pods(): Pod[];
-  /** Their kubelets fall silent. */
+  /** Makes the kubelets of these nodes stop responding. */
   fail(nodes: readonly string[]): void;
-  /** Creates them in lots. */
+  /** Runs the writes in batches. */
   create(writes: Write[]): Promise<void>;
-  /** Lets virtual time pass until this holds; throws after so many virtual ms. */
+  /** Advances virtual time until `holds` is true. Throws after `withinMs` of virtual time. */
   until(holds: () => boolean, withinMs: number): Promise<void>;
   nowMs(): number;
-  /** Of the processor, the longest turn of the event loop since the last call, ms. */
+  /** Returns the CPU time in ms of the longest event-loop turn since the last call. */
   takeLongestTurnMs(): number;
   close(): void;
 }
@@ -133,10 +133,10 @@ export async function scalePlane({ nodes }: { nodes: number }): Promise<ScalePla
   };
 }
 
-/** To ask for the processor's time costs as much as a small turn. */
+/** The number of event-loop turns per CPU measurement, because reading the CPU time costs as much as a small turn. */
 const TURNS_A_LOOK = 16;
 
-/** Runs events one by one, each with all that follows from it at once: a turn of a real event loop. */
+/** Runs simulated events one by one, each with its immediate consequences, as one turn of a real event loop would. */
 class Turns {
   readonly #world: World;
   #longestUs = 0;
@@ -148,7 +148,10 @@ class Turns {
     this.#world = world;
   }
 
-  /** Long work goes in slices of some milliseconds, so within a turn time has to pass; the next begins where this one began. */
+  /**
+   * Wraps a clock so that real time passes within a turn, because long work is sliced by elapsed milliseconds. The next
+   * turn starts again from the virtual time.
+   */
   clockOf(clock: Clock): Clock {
     return {
       monotonicMs: () => clock.monotonicMs() + performance.now() - this.#beganMs,
@@ -173,7 +176,10 @@ class Turns {
     }
   }
 
-  /** Of the turns since the last call; a little too much, by the short ones beside it. */
+  /**
+   * Returns the longest turn since the last call. It is slightly too high, because it includes the short turns measured
+   * with it.
+   */
   takeLongestMs(): number {
     const longest = this.#longestUs / 1000;
     this.#longestUs = 0;

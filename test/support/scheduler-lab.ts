@@ -1,4 +1,7 @@
-/** The scheduler over the real registry and a memory replica, in virtual time, with nodes that are only objects. */
+/**
+ * Test fixture: the scheduler over the real registry and an in-memory replica, in virtual time, with Nodes that exist
+ * only as objects.
+ */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -37,7 +40,7 @@ export function podOf(name: string, { requests, labels = {}, namespace = 'defaul
 }
 
 export interface LabOptions extends Pick<SchedulerSetup, 'policies' | 'files'> {
-  /** What the scheduler has instead of the client. */
+  /** Wraps the client that the scheduler uses. */
   through?: (client: Client, clock: Clock) => Client;
 }
 
@@ -59,7 +62,7 @@ export async function schedulerLab({ through = (client) => client, ...options }:
     async addNode(name: string, { resources = {}, labels = {}, spec = {} }: NodeWish = {}) {
       const all = { cpu: '4', memory: '8Gi', pods: '110', ...resources };
       const metadata = { name, labels: { 'kubernetes.io/hostname': name, ...labels } };
-      // No node controller runs here that would remove the taint of a node that is not ready.
+      // Create the Node as Ready, because no node controller runs here to remove the not-ready taint.
       const ready = { conditions: [{ type: 'Ready', status: 'True' }] };
       await run(admin.create<Node>(NODES, { apiVersion: 'v1', kind: 'Node', metadata, spec, status: ready }));
       const status = { allocatable: all, capacity: all };
@@ -87,7 +90,7 @@ export async function schedulerLab({ through = (client) => client, ...options }:
       (await run(admin.list<Event>(EVENTS, NAMESPACE))).items.filter(
         ({ involvedObject }) => involvedObject.name === name,
       ),
-    /** Takes office; what was added before is placed in the first half second. */
+    /** Starts the scheduler as leader. Pods that were added earlier are scheduled in the first half second. */
     async begin(term = 1) {
       scheduler.start(term);
       await pass(500);

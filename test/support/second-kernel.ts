@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
-/** A sparse file. */
+/** The size of the machine's disk, which is a sparse file. */
 const DISK_BYTES = 20 * 1024 ** 3;
 
 export const hasSecondKernel = (): boolean =>
@@ -15,8 +15,8 @@ export const hasSecondKernel = (): boolean =>
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 
 /**
- * Runs a command as root in a new machine, and powers that off. The command starts in `shared`, the only folder that both kernels
- * write, with `files` in it, and has an empty disk at /var/lib.
+ * Runs a command as root in a new machine, then powers the machine off. The command starts in `shared`, the only folder
+ * that both kernels can write, which contains `files`. It has an empty disk at /var/lib.
  */
 export async function runInSecondKernel(
   t: ExecutionContext,
@@ -54,7 +54,7 @@ busybox poweroff -f
   writeFileSync(at('init'), init, { mode: 0o755 });
   const args = ['mem=2G', 'root=/dev/root', 'rootfstype=hostfs', 'ro', 'quiet', 'con=null', 'con0=null,fd:1'];
   args.push(`ubd0=${at('disk')}`, `uml_dir=${directory}`, `init=${at('init')}`);
-  // The kernel signals its whole process group when it ends.
+  // Use a new session, because the kernel signals its whole process group when it exits.
   const output = await new Promise<string>((resolve) => {
     execFile('setsid', [findProgram('linux.uml') ?? '', ...args], { timeout: timeoutMs }, (error, stdout) =>
       resolve(error?.killed === true ? `${stdout}\nstopped after ${timeoutMs} ms` : stdout),

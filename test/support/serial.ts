@@ -1,14 +1,20 @@
-/** AVA's `test`, for which every test is `test.serial`, and whose titles begin with their file: `node/agents › …`. */
+/**
+ * A replacement for AVA's `test` that makes every test `test.serial` and prefixes each title with its file:
+ * `node/agents › …`.
+ */
 import test from 'ava';
 
 let file = '';
 
-/** Of the tests that are declared from now on; .ci/results.ts reads it in their titles. */
+/** Sets the file name for the tests declared from now on. .ci/results.ts reads it from their titles. */
 export function beginFile(name: string): void {
   file = name;
 }
 
-/** A test that never ends would otherwise keep all others of its process until AVA gives the whole run up. */
+/**
+ * The time limit of one test. Without it, a hanging test would block all other tests of its process until AVA aborts
+ * the whole run.
+ */
 const MINUTES_MAX = 5;
 
 async function ended(running: PromiseLike<unknown>): Promise<unknown> {

@@ -1,4 +1,7 @@
-/** A certificate for servers of tests on the loopback. All tests of a process share it, since to make one takes longer than what most ask. */
+/**
+ * A certificate for loopback servers in tests. All tests of a process share it, because creating one takes longer than
+ * most tests.
+ */
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 
 export interface ServedAs {
@@ -9,7 +12,7 @@ export interface ServedAs {
 
 let made: Promise<ServedAs> | undefined;
 
-/** For 127.0.0.1 and the Service `hook` of the namespace `default`. */
+/** Returns the shared certificate, which is valid for 127.0.0.1 and the Service `hook` in the namespace `default`. */
 export const servedAs = (): Promise<ServedAs> => (made ??= make());
 
 async function make(): Promise<ServedAs> {

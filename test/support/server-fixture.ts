@@ -1,4 +1,4 @@
-/** The API server over a memory replica, asked without a network. */
+/** Test fixture: the API server over an in-memory replica, called without a network. */
 import { createApiServer, type ApiServer, type ApiServerOptions } from '#src/server/apiserver/apiserver.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { apiFixture, type ApiFixture } from './api-fixture.ts';
@@ -6,9 +6,9 @@ import { send, type FakeAnswer, type FakeRequest } from './fake-exchange.ts';
 
 export interface ServerFixture extends ApiFixture {
   server: ApiServer;
-  /** Send and let time run until it is answered. */
+  /** Sends a request and advances virtual time until the response is complete. */
   ask(request: FakeRequest): Promise<FakeAnswer>;
-  /** Send and leave it open. */
+  /** Sends a request and returns at once, leaving the response open. */
   open(request: FakeRequest): FakeAnswer;
 }
 
@@ -31,7 +31,7 @@ export async function serverFixture(
 ): Promise<ServerFixture> {
   const f = await apiFixture(ports, registry);
   const server = createApiServer({
-    http: undefined as unknown as Http, // only `start` uses it
+    http: undefined as unknown as Http, // Only `start` uses the HTTP port, and this fixture never calls it.
     clock: f.clock,
     log: f.log,
     registry: f.registry,

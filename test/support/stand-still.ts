@@ -1,4 +1,4 @@
-/** A process that stands still, as on a machine whose processors are busy. It leaves the processor to the tests of other processes. */
+/** Blocks this process, as a machine with busy CPUs would, without using CPU time that other test processes need. */
 export function standStill(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }

@@ -1,6 +1,7 @@
 /**
- * Small Debian servers on this machine, each with a real systemd as process 1, Docker, and its own disk, network and processes. They
- * hang on one switch, at 192.0.2.1 and upwards, and have no way out. Nothing of Kontiki is installed on them.
+ * Small Debian servers on this machine, each with a real systemd as process 1, Docker, and its own disk, network and
+ * processes. They are attached to one switch, at 192.0.2.1 and upwards, and have no outside connection. Kontiki is not
+ * installed on them.
  * Read next: boot-systemd.sh, test/scripts/systemd-tree.
  */
 import { type ChildProcess, execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
@@ -17,37 +18,43 @@ const BOOT_MS = 120_000;
 const COMMAND_MS = 600_000;
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-/** By default a whole group gets the processor time of one process. A node without a group of its own has about four. */
+/**
+ * The CPU weight of a machine. By default a whole cgroup gets the CPU time of one process, while a node without its own
+ * cgroup gets about four times that.
+ */
 const CPU_SHARES = 4 * 1024;
 const LOOPS_PER_MACHINE = 6;
-/** Far above the devices that the host hands out. */
+/** The range of loop device numbers, far above those that the host assigns. */
 const LOOP_NUMBERS = { from: 2000, to: 4000 };
-/** The requests of /dev/loop-control, from linux/loop.h. */
+/** The ioctl requests of /dev/loop-control, from linux/loop.h. */
 const LOOP_CONTROL = { add: 0x4c_80, remove: 0x4c_81 };
 
 export interface SystemdMachine {
   name: string;
-  /** Its address from the next boot on. */
+  /** The machine's address. A change takes effect at the next boot. */
   address: string;
   /** Runs a command line as root, in /root. */
   shell(line: string): Promise<Output>;
   boot(): Promise<void>;
-  /** `systemctl reboot`; returns when the machine has booted again. */
+  /** Runs `systemctl reboot` and returns when the machine has booted again. */
   reboot(): Promise<void>;
-  /** Ends all its processes at once. Its disk stays. */
+  /** Kills all of the machine's processes at once. Its disk is kept. */
   cutPower(): Promise<void>;
-  /** Gives a machine that is off a new disk, with nothing but the system. */
+  /** Gives a powered-off machine a new disk that contains only the base system. */
   replaceDisk(): void;
 }
 
 export interface SystemdMachines {
   all: SystemdMachine[];
-  /** A folder of the host that every machine has at /mnt, like a network share. This checkout is at its own path, read-only. */
+  /**
+   * A host folder that every machine mounts at /mnt, like a network share. This checkout is mounted read-only at its
+   * own path.
+   */
   share: string;
   close(): Promise<void>;
 }
 
-/** What this machine lacks; undefined if nothing. */
+/** Returns the prerequisite that this host lacks, or undefined if none is missing. */
 export function whyNoSystemdMachines(): string | undefined {
   if (!canMakeNetns()) return 'root, and the right to make namespaces';
   if (findProgram('apt-get') === undefined || !existsSync('/etc/debian_version')) return 'Debian';
@@ -57,7 +64,7 @@ export function whyNoSystemdMachines(): string | undefined {
 
 const ip = (...args: string[]): void => void execFileSync(findProgram('ip') ?? 'ip', args, { stdio: 'pipe' });
 
-/** Returns when all have booted. */
+/** Creates the machines and returns when all have booted. */
 export async function createSystemdMachines(names: readonly string[]): Promise<SystemdMachines> {
   const tree = (await promisify(execFile)(join(PROJECT, 'test/scripts/systemd-tree'))).stdout.trim();
   const id = `${PREFIX}${process.pid}-${Math.random().toString(36).slice(2, 7)}`;
@@ -97,7 +104,7 @@ export async function createSystemdMachines(names: readonly string[]): Promise<S
 }
 
 interface MachineOptions {
-  /** The name of its network namespace and of its control groups. */
+  /** The name of the machine's network namespace and control groups. */
   id: string;
   name: string;
   address: string;
@@ -109,18 +116,18 @@ interface MachineOptions {
 }
 
 function createMachine({ id, name, address, lan, tree, disk, loops, shares }: MachineOptions): SystemdMachine {
-  /** The parent of its process 1. */
+  /** The parent process of the machine's process 1. */
   let holder: ChildProcess | undefined;
   let ended: Promise<unknown> = Promise.resolve();
   const initPid = (): number => Number(readFileSync(`/proc/${holder?.pid}/task/${holder?.pid}/children`, 'utf8'));
   const port = `to-${name}`;
 
-  /** What a real machine forgets when it is off. */
+  /** Resets the state that a real machine loses when it is switched off. */
   async function afterEnd(): Promise<void> {
     await ended;
     holder = undefined;
     for (const number of loops) spawnSync('losetup', ['--detach', `/dev/loop${number}`], { timeout: 10_000 });
-    // Open connections would keep the network alive for minutes.
+    // Delete the link explicitly, because open connections would keep the network namespace alive for minutes.
     spawnSync('ip', ['-n', lan, 'link', 'del', port]);
     ip('netns', 'del', id);
     await eventually(`the control groups of ${name} are empty`, BOOT_MS, () => {
@@ -136,7 +143,8 @@ function createMachine({ id, name, address, lan, tree, disk, loops, shares }: Ma
       new Promise((resolve) => {
         const enter = ['--target', String(initPid()), '--mount', '--uts', '--ipc', '--net', '--pid', '--wdns=/root'];
         const options = { env: { PATH, HOME: '/root' }, maxBuffer: OUTPUT_BYTES_MAX, timeout: COMMAND_MS };
-        // As from a login: inside the machine's control groups, so that its systemd can place what the command starts.
+        // Run the command inside the machine's control groups, as a login would, so that its systemd can manage what
+        // the command starts.
         const joined = controlGroups(id).map((group) => join(group, 'login'));
         for (const group of joined) makeGroup(group);
         const script = [...joined.map((group) => `echo $$ >${group}/cgroup.procs`), 'exec "$@"'].join('; ');
@@ -157,7 +165,7 @@ function createMachine({ id, name, address, lan, tree, disk, loops, shares }: Ma
       const script = [...groups.map((group) => `echo $$ >${group}/cgroup.procs`), 'exec "$@"'].join('; ');
       const unshare = ['unshare', '--mount', '--uts', '--ipc', '--pid', '--cgroup', '--fork', '--kill-child'];
       const command = ['nsenter', `--net=/run/netns/${id}`, ...unshare, join(PROJECT, 'test/support/boot-systemd.sh')];
-      // The machine ends with this process, however that ends.
+      // Use a parent-death signal, so that the machine exits with this process, however it exits.
       const child = spawn('sh', ['-ec', script, 'sh', 'setpriv', '--pdeathsig', 'KILL', ...command], {
         env: { PATH, NAME: name, TREE: tree, DISK: disk, LOOPS: loops.join(' '), SHARES: shares.join('\n') },
         stdio: ['ignore', 'ignore', 'pipe'],
@@ -168,7 +176,7 @@ function createMachine({ id, name, address, lan, tree, disk, loops, shares }: Ma
       ended = once(child, 'exit');
       await eventually(`the boot of ${name}`, BOOT_MS, async () => {
         if (child.exitCode !== null) throw new Error(`it has ended: ${said}`);
-        // Until then its namespaces still show the host's files.
+        // Until systemd is process 1, the machine's namespaces still show the host's files.
         if (readFileSync(`/proc/${initPid()}/comm`, 'utf8') !== 'systemd\n') return false;
         return /^(running|degraded)$/m.test((await machine.shell('systemctl is-system-running --wait')).stdout);
       });
@@ -188,7 +196,7 @@ function createMachine({ id, name, address, lan, tree, disk, loops, shares }: Ma
   return machine;
 }
 
-/** The machine's group in each hierarchy, below that of this process. */
+/** Returns the machine's control group in each hierarchy, as a child of this process's group. */
 function controlGroups(id: string): string[] {
   const lines = readFileSync('/proc/self/cgroup', 'utf8').trim().split('\n');
   return lines.flatMap((line) => {
@@ -202,7 +210,7 @@ function controlGroups(id: string): string[] {
 function makeGroup(path: string): void {
   if (existsSync(path)) return;
   mkdirSync(path);
-  // In version 1 a new cpuset has no processors.
+  // In cgroup v1, a new cpuset has no CPUs.
   if (path.includes('/cpuset/'))
     for (const file of ['cpuset.cpus', 'cpuset.mems'])
       writeFileSync(join(path, file), readFileSync(join(path, '..', file)));
@@ -215,7 +223,7 @@ function removeGroup(path: string): void {
   rmdirSync(path);
 }
 
-/** The kernel refuses a number that exists, so two runs never get the same. */
+/** Creates loop devices. The kernel rejects a number that already exists, so two runs never get the same device. */
 function addLoopDevices(count: number): number[] {
   const numbers: number[] = [];
   for (let number = LOOP_NUMBERS.from; numbers.length < count && number < LOOP_NUMBERS.to; number += 1)
@@ -223,7 +231,7 @@ function addLoopDevices(count: number): number[] {
   return numbers;
 }
 
-/** Node has no ioctl, and every Debian has Perl. */
+/** Sends an ioctl to /dev/loop-control through Perl, because Node has no ioctl and every Debian has Perl. */
 function controlLoop(request: keyof typeof LOOP_CONTROL, number: number): boolean {
   const script = `open(F, "+<", "/dev/loop-control") and ioctl(F, ${LOOP_CONTROL[request]}, ${number}) or exit 1`;
   return spawnSync('perl', ['-e', script]).status === 0;

@@ -1,6 +1,6 @@
 /**
- * Many test files in one process, one after the other. `ava.config.js` asks for it in a run of the whole suite: to start AVA, to
- * load the same modules and to warm them up is more than half of what a short file costs.
+ * Runs many test files in one process, one after another. `ava.config.js` uses this for a run of the whole suite,
+ * because starting AVA, loading the same modules and warming them up is more than half of a short file's time.
  */
 import { createRequire, registerHooks } from 'node:module';
 import { fileURLToPath } from 'node:url';
@@ -9,9 +9,13 @@ import test, { beginFile } from './serial.ts';
 const SERIAL = new URL('serial.ts', import.meta.url).href;
 const TESTS = new URL('../', import.meta.url);
 
-/** Their paths below `test`. None of them may await anything while it loads: AVA wants to know all tests of a process at once. */
+/**
+ * Loads the test files, given by their paths under `test`. None may use top-level await, because AVA must know all
+ * tests of a process at once.
+ */
 export function together(files: string[]): void {
-  // At the same time they would all keep their worlds in memory, and each would seem to take as long as all.
+  // Make all tests serial. Run concurrently, they would all keep their simulations in memory, and each would seem to
+  // take as long as all together.
   const hooks = registerHooks({
     resolve: (specifier, context, next) =>
       specifier === 'ava' && context.parentURL?.startsWith(TESTS.href) === true && context.parentURL !== SERIAL
@@ -24,8 +28,9 @@ export function together(files: string[]): void {
     try {
       load(fileURLToPath(new URL(file, TESTS)));
     } catch (error) {
-      // AVA would report only the exit code of the process, and the other files would not run.
-      test('the file loads', () => {
+      // Report a load error as a failing test. Otherwise AVA would report only the process's exit code, and the other
+      // files would not run.
+      test('the test file loads without an error', () => {
         throw error;
       });
     }

@@ -1,4 +1,4 @@
-/** The key of ServiceAccount tokens, without a cluster that has it sealed. */
+/** Creates the signing key of ServiceAccount tokens, without a cluster that stores it encrypted. */
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';

@@ -1,10 +1,13 @@
-/** Turns of tests with real clusters: on a busy machine their deadlines would only measure each other. */
+/**
+ * Limits how many tests run real clusters at once, by handing out slots ("turns"). On an overloaded machine their
+ * deadlines would only measure each other's load.
+ */
 import { availableParallelism } from 'node:os';
 import { createOwnership, type Ownership } from '#src/drivers/dataplane/ownership.ts';
 
 const TURNS = availableParallelism() + 1;
 
-/** Makes what holds a turn until its own end; when it cannot be made, the next one gets the turn. */
+/** Takes a slot and calls `make`, whose result holds the slot until it ends. If `make` throws, the slot is released. */
 export async function inTurn<T>(make: (turn: Ownership) => Promise<T>): Promise<T> {
   const turn = await takeTurn();
   try {
@@ -15,9 +18,9 @@ export async function inTurn<T>(make: (turn: Ownership) => Promise<T>): Promise<
   }
 }
 
-/** One of the turns of this machine, as soon as one is free. It ends with `release`, or with this process. */
+/** Waits for a free slot on this machine. The slot is freed by `release`, or when this process exits. */
 export async function takeTurn(): Promise<Ownership> {
-  // Nothing else may be under way in this process, which would end then.
+  // Keep the event loop alive, because the process would exit if nothing else were pending.
   const waiting = setInterval(() => undefined, 60_000);
   const turns = Array.from({ length: TURNS }, (_, i) => createOwnership(`e2e-turn-${i}`));
   const taken = await Promise.any(

@@ -1,6 +1,6 @@
 /**
- * Two nodes in one process over real links: the API server of `a`, and `b` whose kubelet's streams reach a real
- * process. What runs "in the Pod" listens on this host's loopback.
+ * Two nodes in one process over real peer links: `a` runs the API server, and the kubelet streams of `b` reach a real
+ * process. Servers that run "in the Pod" listen on this host's loopback.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer as createTcpServer, type AddressInfo, type Server } from 'node:net';
@@ -45,9 +45,9 @@ export interface SpdyClient {
 export interface TwoNodes {
   port: number;
   tls: { ca: string; cert: string; key: string };
-  /** One request with everything as it is given, on a connection of its own. */
+  /** Sends one raw request on its own connection. */
   ask(request: string, as?: 'admin' | 'nobody'): Promise<Answer>;
-  /** Upgrade to SPDY/3.1; the answer when it is refused. */
+  /** Upgrades a connection to SPDY/3.1, or returns the HTTP response if the upgrade is refused. */
   spdy(path: string, protocols: string): Promise<SpdyClient | Answer>;
 }
 
@@ -60,13 +60,14 @@ interface Options {
 }
 
 let last = Promise.resolve();
-/** The pair of all tests that ask for nothing special: to make one costs more than most of them. */
+/** The node pair shared by all tests that need no options, because creating one costs more than most tests. */
 let shared: Promise<TwoNodes & { stop: () => Promise<void> }> | undefined;
 test.after.always('the shared nodes end', async () => await (await shared)?.stop());
 
 /**
- * With options, also empty ones, the test has a pair of its own.
- * One test at a time: AVA begins all tests of a file at once, and links that wait for a busy process are given up.
+ * Returns a node pair. With options, even empty ones, the test gets its own pair.
+ * Tests run one at a time, because AVA starts all tests of a file at once and peer links time out while the process is
+ * busy.
  */
 export async function twoNodes(t: ExecutionContext, options?: Options): Promise<TwoNodes> {
   const before = last;
@@ -276,7 +277,7 @@ function unchunked(text: string): string {
   }
 }
 
-/** A server "in the Pod". */
+/** Starts a server that stands for one in the Pod, and returns its port. */
 export async function listen(t: ExecutionContext, make: (server: Server) => void): Promise<number> {
   const server = createTcpServer({ allowHalfOpen: true });
   server.on('connection', (socket) => socket.on('error', () => socket.destroy()));
@@ -286,7 +287,7 @@ export async function listen(t: ExecutionContext, make: (server: Server) => void
   return (server.address() as AddressInfo).port;
 }
 
-/** The uid of the Pod. */
+/** Creates the test objects and returns the uid of the Pod. */
 async function setUpObjects(root: ReturnType<ReturnType<typeof createRegistry>['clientFor']>): Promise<string> {
   const core = (resource: string): { group: string; version: string; resource: string } => ({
     group: '',

@@ -1,4 +1,6 @@
-/** Docker engines as ordinary users have them, each with a bridge in a network namespace of the test. Needs root. */
+/**
+ * Starts Docker engines as ordinary users have them, each with a bridge in a network namespace of the test. Needs root.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -10,19 +12,24 @@ import { removeCgroups } from './reap.ts';
 const NOBODY = 65_534;
 const ROOTLESS = '/usr/share/docker.io/contrib/dockerd-rootless.sh';
 /**
- * What that script starts itself with, but with an empty network in place of slirp4netns: the test needs no way out, and on
- * machines without udev only root may open /dev/net/tun.
+ * The command with which that script re-executes itself, but with an empty network in place of slirp4netns. The test
+ * needs no outside connection, and on machines without udev only root may open /dev/net/tun.
  */
 const ROOTLESSKIT =
   'rootlesskit --copy-up=/etc --copy-up=/run --propagation=rslave unshare --net env _DOCKERD_ROOTLESS_CHILD=1'.split(
     ' ',
   );
-/** All nodes and Pods are in one control group, which would otherwise get the processor time of a single process. */
+/**
+ * The CPU weight of the one control group that holds all nodes and Pods, which would otherwise get the CPU time of a
+ * single process.
+ */
 const CPU_SHARES = '4096';
 
 /**
- * group: root's engine in the user's network, with a socket for the user's group. apart: the same in a network that the user
- * does not reach, as in a virtual machine. rootless: the user's own engine.
+ * How the user reaches Docker:
+ * - group: root's engine in the user's network, with a socket for the user's group.
+ * - apart: the same, but in a network that the user cannot reach, as in a virtual machine.
+ * - rootless: the user's own engine.
  */
 export type EngineKind = 'group' | 'apart' | 'rootless';
 
@@ -80,7 +87,10 @@ export async function startUserEngine(lab: Lab, kind: EngineKind): Promise<() =>
   };
 }
 
-/** Becomes nobody, with the subordinate ids that a login user has. They exist only in a mount namespace of the engine. */
+/**
+ * Returns a command prefix that switches to nobody, with the subordinate ids that a login user has. Those ids exist
+ * only in the engine's mount namespace.
+ */
 function asRootless(folder: string): string[] {
   const ids = join(folder, 'ids');
   writeFileSync(ids, 'nobody:100000:65536\n');

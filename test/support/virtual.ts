@@ -1,29 +1,32 @@
-/** Driving virtual time in tests. The tests may yield to the real event loop; the simulated world may not. */
+/** Helpers that drive virtual time in tests. Tests may yield to the real event loop; the simulated world may not. */
 import { createHash } from 'node:crypto';
 import type { RunningHash } from '#src/base/ports/disk.ts';
 import { settled } from '#src/cli/sim/event-loop.ts';
 import type { World } from '#src/lab/sim/clock.ts';
 
-/** For simulated disks: the same sums as base/sha256.ts, in a tenth of the time. */
+/** A native SHA-256 for simulated disks. It gives the same digests as base/sha256.ts in a tenth of the time. */
 export function nativeSha256(): RunningHash {
   const hash = createHash('sha256');
   return { update: (bytes) => void hash.update(bytes), digest: () => hash.digest() };
 }
 
-/** Let every promise that can settle settle. */
+/** Waits until all promises that can settle now have settled. */
 export const drained = settled;
 
-/** Run events until `promise` settles; fails when the world has nothing left to do, for then it never will. */
+/**
+ * Runs events until `promise` settles. Fails when the world has no events left, because the promise can then never
+ * settle.
+ */
 export async function settle<T>(world: World, promise: Promise<T>): Promise<T> {
   let settled = false;
   const noted = promise.finally(() => {
     settled = true;
   });
-  noted.catch(() => undefined); // given back below
+  noted.catch(() => undefined); // The rejection is returned to the caller below.
   await drained();
   while (!settled) {
     const isIdle = !world.runNext();
-    // What a test itself leaves to the real event loop comes in the next turn.
+    // Give work that the test left to the real event loop one turn to run.
     if (isIdle) await new Promise((resolve) => void setImmediate(resolve));
     await drained();
     if (isIdle && !settled && world.nextDueMs() === undefined)
@@ -32,7 +35,7 @@ export async function settle<T>(world: World, promise: Promise<T>): Promise<T> {
   return noted;
 }
 
-/** Run at most `count` events; the number that ran. */
+/** Runs at most `count` events and returns the number that ran. */
 export async function runEvents(world: World, count: number): Promise<number> {
   await drained();
   for (let ran = 0; ran < count; ran += 1) {
@@ -53,18 +56,21 @@ export async function runFor(world: World, ms: number): Promise<void> {
   while (!reached && (world.nextDueMs() ?? Number.POSITIVE_INFINITY) <= untilMs && world.runNext()) await drained();
 }
 
-/** After so many turns in which the promise has not settled it waits for something outside. */
+/** The number of event-loop turns after which an unsettled promise is assumed to wait for real I/O. */
 const TURNS_MAX = 20;
 
-/** For a promise that waits for real connections, too: runs only what is due, and virtual time stands still. */
+/**
+ * Like `settle`, for a promise that also waits for real connections. It runs only the events that are due, and does not
+ * advance virtual time.
+ */
 export async function settleBeside<T>(world: World, promise: Promise<T>): Promise<T> {
   let isSettled = false;
   const noted = promise.finally(() => {
     isSettled = true;
   });
-  noted.catch(() => undefined); // given back below
+  noted.catch(() => undefined); // The rejection is returned to the caller below.
   for (let turns = 0; !isSettled; turns += 1) {
-    // A timer leaves the processor to others meanwhile.
+    // Sleep on a timer, to leave the CPU to other processes in the meantime.
     if (turns > TURNS_MAX) await new Promise((resolve) => setTimeout(resolve, 1));
     await runFor(world, 0);
   }

@@ -1,7 +1,7 @@
 /**
- * Random histories of a log, with the states a crash may leave. Calls are made in order and take
- * effect in order, so what is recovered must be the state after some number of calls: at least
- * those that were acknowledged, at most those that were made.
+ * Random call histories of a write-ahead log, with the states that a crash may leave. Calls are made and take effect in
+ * order, so the recovered state must be the state after some number of calls: at least those that were acknowledged,
+ * and at most those that were made.
  */
 import { isDeepStrictEqual } from 'node:util';
 
@@ -27,7 +27,7 @@ export class History {
     this.#states = [start];
   }
 
-  /** Make calls until the node dies: this never resolves before `calls` are done. */
+  /** Makes random calls until `calls` are done. If the node dies first, the promise never resolves. */
   async work(wal: Wal, calls: number): Promise<void> {
     for (let made = 0; made < calls;) {
       const call = this.#nextCall();
@@ -38,7 +38,7 @@ export class History {
         made += 1;
         continue;
       }
-      // Up to three appends at once share a sync.
+      // Issue up to three appends concurrently, so that they share a sync.
       const together = [call, ...Array.from({ length: this.#prng.below(3) }, () => undefined)];
       const appends: Promise<void>[] = [];
       for (const first of together) {
@@ -54,7 +54,7 @@ export class History {
     }
   }
 
-  /** Why this cannot have been recovered; undefined when it can. */
+  /** Returns why the recovered state is impossible, or undefined if it is valid. */
   complaint({ doubt: _ofATornWrite, ...recovered }: Recovered): string | undefined {
     const possible = this.#states.slice(this.#acknowledged);
     if (possible.some((state) => isDeepStrictEqual(state, recovered))) return undefined;
@@ -106,7 +106,7 @@ export class History {
   }
 }
 
-/** The second implementation: what a call means, without a disk. */
+/** The reference model: returns the state after a call, without a disk. */
 function after({ hardState, snapshot, entries: list }: LogState, call: Call): LogState {
   if (call.kind === 'append') {
     const first = call.entries[0]!.index;

@@ -1,4 +1,4 @@
-/** A log on a simulated disk, through crashes: each `start` is the next incarnation of the node. */
+/** Test fixture: a write-ahead log on a simulated disk, across crashes. Each `start` is the node's next incarnation. */
 import type { Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
@@ -10,12 +10,12 @@ import { nativeSha256, runFor, settle } from './virtual.ts';
 export interface Lab {
   readonly world: World;
   readonly prng: Prng;
-  /** Of the present incarnation. */
+  /** The disk of the current incarnation. */
   disk: SimDisk;
   log: SimLog;
   run: <T>(promise: Promise<T>) => Promise<T>;
   open(options?: Partial<WalOptions>): Promise<{ wal: Wal; recovered: Recovered }>;
-  /** End this incarnation and mount what is left for the next. */
+  /** Ends this incarnation and mounts the surviving data for the next one. */
   crash(kind?: 'power' | 'process'): void;
 }
 
@@ -33,7 +33,7 @@ export function createLab(seed = 1, diskOptions: Partial<SimDiskOptions> = {}): 
     run: (promise) => settle(world, promise),
     open: async (options = {}) => {
       const opened = await settle(world, openWal({ ...walOptions(lab), clock, ...options }));
-      await runFor(world, 100); // the spare is made
+      await runFor(world, 100); // Wait for the spare segment to be created.
       return opened;
     },
     crash: (kind = 'power') => {
@@ -51,7 +51,7 @@ export function walOptions(lab: Pick<WalOptions, 'disk' | 'log'>): WalOptions {
   return { disk: lab.disk, log: lab.log, directory: 'wal', clusterId: 'c1', nodeId: 'n1', segmentBytes: 8192 };
 }
 
-/** Entries `from` to `to`, with data that names index and term. */
+/** Builds the entries `from` to `to`, with data that contains their index and term. */
 export function entries(from: number, to: number, options: { term?: number; bytes?: number } = {}): Entry[] {
   const { term = 1, bytes = 20 } = options;
   return Array.from({ length: to - from + 1 }, (_, i) => {

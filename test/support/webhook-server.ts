@@ -15,11 +15,14 @@ export interface Review {
 export interface WebhookServer {
   http: ReturnType<typeof createHttp>;
   url: string;
-  /** Base64, as configurations hold it. */
+  /** The CA certificate in base64, as webhook configurations hold it. */
   caBundle: string;
 }
 
-/** `undefined`: it never answers; `delayMs` in what it says: it does so late. */
+/**
+ * Starts the server. If the handler returns `undefined`, it never responds; if the result has `delayMs`, it responds
+ * that much later.
+ */
 export async function webhookServer(
   t: ExecutionContext,
   answer: (review: Review) => Record<string, unknown> | undefined,

@@ -1,6 +1,6 @@
 /**
- * Run by wireguard.test.ts inside a network namespace: two machines, each with the data plane of a node, whose link lets nothing
- * through but WireGuard. Prints one JSON line of what was seen.
+ * Run by wireguard.test.ts inside a network namespace. It sets up two machines, each with a node's data plane, whose
+ * link passes only WireGuard traffic. Prints one JSON line with its observations.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -17,8 +17,9 @@ const nft = findProgram('nft') ?? '';
 const ONLY_WIREGUARD = `table inet wall { chain c { type filter hook input priority -200; iifname "eth0" meta l4proto != ipv6-icmp udp dport != { 51820, 51999 } drop; iifname "eth0" meta l4proto tcp drop; }; }\n`;
 
 /**
- * For `unshare`. The device of a cluster has one name on all machines, and its program a socket of that name in /run. That program
- * belongs to nobody: it ends with the first machine, of whose processes the namespace is.
+ * Returns the `unshare` arguments for one machine. Each needs its own /run, because a cluster's WireGuard device has
+ * the same name on all machines and its userspace daemon has a socket of that name there. That daemon has no parent,
+ * and exits with the first machine's pid namespace.
  */
 export const machine = (role: 'first' | 'other'): string[] => {
   const script = 'mount -t tmpfs tmpfs /run && exec "$@"';
@@ -34,7 +35,7 @@ const networkOf = (at: number): NodeNetwork => ({
   clusterPodCidr: '10.210.0.0/16',
   serviceCidr: '10.211.0.0/16',
   tunnel: 'wireguard',
-  // The first has the usual port.
+  // The first machine uses the default port.
   ...(at === 1 ? {} : { wireguardPort: 51_999 }),
   ipv6: {
     podCidr: `fd00:1::${at}00/120`,
@@ -49,7 +50,7 @@ async function startMachine(at: number) {
   await run(ip, ['link', 'set', 'dev', 'eth0', 'up']);
   await run(ip, ['address', 'add', `192.0.2.${at}/24`, 'dev', 'eth0']);
   await run(nft, ['-f', '-'], ONLY_WIREGUARD);
-  // As machines have it on which IPv6 was switched off.
+  // Simulate a machine on which IPv6 is disabled by default.
   await run('/bin/sh', ['-c', 'echo 1 > /proc/sys/net/ipv6/conf/default/disable_ipv6']);
   await dataplane.prepareNode(networkOf(at));
   await dataplane.acquire();
@@ -66,7 +67,9 @@ async function startMachine(at: number) {
   return { dataplane, publicKey, wireguardPort, limits, routesTo };
 }
 
-/** The second machine: serves at the address of its node among the Pods until the first one has gone. */
+/**
+ * Runs the second machine, which serves HTTP at its node's address in the Pod network until the first machine exits.
+ */
 async function other(): Promise<void> {
   const say = (message: unknown): void => void process.send?.(message);
   say('here');
@@ -82,7 +85,7 @@ async function other(): Promise<void> {
 }
 
 async function first(): Promise<void> {
-  // The test has ended before.
+  // Exit if the test ends early, which closes standard input.
   process.stdin.resume().on('end', () => process.exit(1));
   const seen: Record<string, unknown> = {};
   const child = spawn('unshare', machine('other'), {
@@ -111,11 +114,11 @@ async function first(): Promise<void> {
   seen['withKey'] = (await dataplane.capabilities()).limits;
   seen['ipv4'] = await ask('http://10.210.2.1:8080/');
   seen['ipv6'] = await ask('http://[fd00:1::201]:8080/');
-  // Somebody deletes the device while no machine knows the key of another.
+  // Delete the device externally while neither machine knows the other's key.
   await dataplane.applyRoutes(routesTo(2, ''));
   await run(ip, ['link', 'del', 'dev', wireguardOf('lab00002')]);
   let anew: string | undefined;
-  // The program that was the device may take a while to end on a busy machine.
+  // The userspace daemon behind the device may take a while to exit on a busy machine.
   const endMs = performance.now() + 60_000;
   while (anew === undefined) {
     if (performance.now() > endMs) throw new Error('the deleted device has not come back within a minute');

@@ -1,9 +1,9 @@
 /**
  * Concurrent writers against a real cluster, run inside its network namespace:
  *   node writers.ts KUBECONFIG-DIR PORTS WRITERS PREFIX
- * Each creates ConfigMaps one after another through any node, follows failures to another node,
- * and resolves what it does not know by asking. Prints a JSON line every 100 ms with the counts,
- * and the whole history when its standard input ends.
+ * Each writer creates ConfigMaps in sequence through any node, switches to another node on failure, and resolves
+ * unknown outcomes by querying. The program prints a JSON line with the counts every 100 ms, and the whole history when
+ * its standard input ends.
  */
 import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:https';
@@ -13,7 +13,7 @@ interface Acknowledged {
   name: string;
   uid: string;
   resourceVersion: string;
-  /** Whether the first attempt got no answer and a later one told what had become of it. */
+  /** Whether the first attempt got no response and a later request revealed its outcome. */
   resolved: boolean;
 }
 
@@ -35,7 +35,7 @@ const ATTEMPTS_MAX = 200;
 const PATH = '/api/v1/namespaces/default/configmaps';
 
 interface Answer {
-  /** 0: no answer. */
+  /** The HTTP status, or 0 if there was no response. */
   status: number;
   body: { metadata?: { uid?: string; resourceVersion?: string }; data?: { token?: string }; message?: string };
 }
@@ -64,7 +64,7 @@ function call(port: number, method: string, path: string, body?: unknown): Promi
               body: JSON.parse(Buffer.concat(chunks).toString()) as Answer['body'],
             });
           } catch {
-            nothing(); // Cut off in the middle: no answer.
+            nothing(); // The response was cut off midway, which counts as no response.
           }
         });
       },

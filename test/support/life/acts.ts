@@ -1,6 +1,6 @@
 /**
- * Ordinary life of a cluster, for real and for simulated nodes. Each act makes objects with the name that it is given, uses them, and
- * ends when they are gone again.
+ * Everyday activities of a cluster, for real and simulated nodes. Each activity (`Act`) creates objects with the name
+ * that it is given, uses them, and returns once they are deleted again.
  */
 import type { KubeObject } from '#src/api/object.ts';
 
@@ -9,7 +9,7 @@ export interface LifeApi {
   pause(ms: number): Promise<void>;
 }
 
-/** Every name of a life starts with this, so that whatever remains of it can be found. */
+/** The prefix of every name that an activity uses, so that leftovers can be found. */
 export const MARK = 'zq';
 export const nameOf = (life: number, serial: number): string => `${MARK}${life}x${serial}`;
 
@@ -22,7 +22,7 @@ const FLOW_CONTROL = 'flowcontrol.apiserver.k8s.io/v1';
 
 type Seen = KubeObject & { status?: Record<string, unknown> };
 
-/** Makes objects in the namespace of one act, and deletes them all at its end. */
+/** Creates objects in the namespace of one activity, and deletes them all at its end. */
 export class Act {
   readonly name: string;
   readonly #api: LifeApi;
@@ -41,7 +41,7 @@ export class Act {
     for (const path of this.#clusterWide) await this.until(path, (found) => found === undefined);
   }
 
-  /** Retries while the cluster has no leader. The first attempt may have succeeded. */
+  /** Sends a request, retrying while the cluster has no leader. The first attempt may have succeeded. */
   async call<T = Seen>(method: string, path: string, body?: unknown): Promise<T> {
     for (let attempt = 0; ; attempt += 1) {
       const answer = await this.#api.send(method, path, body);
@@ -71,7 +71,7 @@ export class Act {
     return `${base}/${plural}/${metadata.name}`;
   }
 
-  /** `holds` gets undefined for an object that does not exist. */
+  /** Polls an object until `holds` is true. `holds` gets undefined for an object that does not exist. */
   async until<T = Seen>(path: string, holds: (object: T | undefined) => boolean): Promise<T> {
     let last: unknown;
     for (let poll = 0; poll < POLLS_MAX; poll += 1) {
@@ -83,7 +83,7 @@ export class Act {
     throw new Error(`${path} never fulfilled ${String(holds)}: ${JSON.stringify(last)}`);
   }
 
-  /** For requests that are meant to be refused. */
+  /** Sends a request that is expected to be rejected. */
   async attempt(method: string, path: string, body?: unknown): Promise<void> {
     await this.#api.send(method, path, body);
   }
@@ -100,7 +100,7 @@ function podTemplate(name: string, node: string, container: object, spec: object
   };
 }
 
-/** A Job with each kind of volume that needs no claim. */
+/** Runs a Job with each kind of volume that needs no claim. */
 export async function runJob(act: Act, node: string): Promise<void> {
   const { name } = act;
   await act.create('v1', 'Secret', { stringData: { [name]: name } });
@@ -139,7 +139,7 @@ export async function useClaim(
   await act.until(path, (pod) => pod?.status?.['phase'] === 'Succeeded');
 }
 
-/** A Pod that can never start, since its Secret is missing. */
+/** Creates a Pod that can never start, since its Secret is missing. */
 export async function breakPod(act: Act, node: string): Promise<void> {
   const path = await act.create(
     'v1',
@@ -149,7 +149,7 @@ export async function breakPod(act: Act, node: string): Promise<void> {
   await act.until(path, (pod) => JSON.stringify(pod?.status).includes('CreateContainerConfigError'));
 }
 
-/** A probed web server behind a Service and an Ingress. Returns the path of its Pod. */
+/** Creates a web server with probes behind a Service and an Ingress. Returns the path of its Pod. */
 export async function serveSite(act: Act, node: string): Promise<string> {
   const { name } = act;
   const container = {
@@ -170,7 +170,7 @@ export async function serveSite(act: Act, node: string): Promise<string> {
   return `${pods}/${items[0]?.metadata?.name}`;
 }
 
-/** A team's objects, whose Pods find no node. */
+/** Creates a tenant's objects, whose Pods fit no node. */
 export async function hostTenant(act: Act): Promise<void> {
   const { name } = act;
   const selector = { matchLabels: { app: name } };
@@ -218,7 +218,7 @@ export async function defineKind(act: Act): Promise<void> {
   for (const path of [`/openapi/v3/apis/${group}/v1`, '/apis', '/metrics']) await act.attempt('GET', path);
 }
 
-/** A policy and a webhook without a server, both for the act's namespace only. */
+/** Creates an admission policy and a webhook without a server, both limited to the activity's namespace. */
 export async function guardNamespace(act: Act): Promise<void> {
   const { name } = act;
   const namespaceSelector = { matchLabels: { 'kubernetes.io/metadata.name': name } };

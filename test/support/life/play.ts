@@ -1,6 +1,7 @@
 /**
- * A program for a lab's network namespace. It plays the same life several times on the lab's cluster, each time with new names, and
- * prints what the cluster uses after the last two. Its argument is `LifeOptions` in JSON.
+ * A program that runs in a lab's network namespace. It runs the same set of activities (a "life") several times on the
+ * lab's cluster, each time with new names, and prints the cluster's resource use after the last two. Its argument is
+ * `LifeOptions` in JSON.
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -31,9 +32,9 @@ export interface LifeOptions {
   apiPorts: number[];
   /** The nodes that get Pods. */
   nodes: string[];
-  /** The acts of one round run at the same time. */
+  /** The number of rounds. The activities of one round run concurrently. */
   rounds: number;
-  /** The least time between a life and its measurement. */
+  /** The minimum time between a set of activities and its measurement. */
   restMs: number;
   hasReplicatedVolumes: boolean;
   /** A folder for heap snapshots. */
@@ -43,9 +44,9 @@ export interface LifeOptions {
 export interface ClusterUse {
   pids: Record<string, number>;
   processes: Record<string, ProcessUse>;
-  /** Counts of the whole cluster and its machine. */
+  /** Resource counts for the whole cluster and its machine. */
   counts: Record<'files' | 'folders' | 'series' | 'streams' | 'links' | 'rules' | 'mounts', number>;
-  /** To explain a difference. */
+  /** The file paths and open descriptors, for explaining a difference in the counts. */
   pathsAndDescriptors: string[];
 }
 
@@ -54,7 +55,7 @@ const { data, nodes } = options;
 const api = connectApi(join(data, 'kubeconfig'), options.apiPorts);
 const CHANNEL = 'v5.channel.k8s.io';
 
-/** Tries again, since on a busy machine the link to a node may be down for a moment. */
+/** Like `api.drop`, with retries, because on a busy machine the link to a node may be down for a moment. */
 const drop: typeof api.drop = async (path, how) =>
   void (await eventually(`${path} opens`, 30_000, () => api.drop(path, how).then(() => true)));
 
@@ -115,11 +116,11 @@ async function live(life: number): Promise<void> {
     '/api/v1/persistentvolumes',
     (list) => list?.items.length === 0,
   );
-  // Events of cluster-wide objects stay for an hour, which would look like growth.
+  // Delete the Events of cluster-scoped objects. They remain for an hour, which would look like growth.
   await api.send('DELETE', '/api/v1/namespaces/default/events');
 }
 
-/** The series that the nodes export, and those that the metrics history takes for current. */
+/** Returns the series that the nodes export, and those that the metrics history considers current. */
 async function series(): Promise<{ exported: string[]; current: string[] }> {
   const pages = [...options.apiPorts.map(() => '/metrics')];
   for (const node of nodes)
@@ -137,7 +138,7 @@ async function series(): Promise<{ exported: string[]; current: string[] }> {
   return { exported, current: answer.data.result.map(({ metric }) => JSON.stringify(metric)) };
 }
 
-/** Without the copies of deleted volumes, which are kept for a day. */
+/** Lists the data directory, without the copies of deleted volumes, which are kept for a day. */
 const entries = () =>
   readdirSync(data, { recursive: true, withFileTypes: true }).filter(
     ({ parentPath }) => !parentPath.includes('/volumes/removed'),
@@ -156,7 +157,7 @@ async function measure(life: number): Promise<ClusterUse> {
   await eventually(`nothing has a name of life ${life} any more`, 60_000, async () => {
     if (mounts().some((line) => line.includes('/pvc-'))) throw new Error(mounts().join('\n'));
     const { exported, current } = await series();
-    // The copies of a deleted volume go a minute later.
+    // The copies of a deleted volume are removed a minute later.
     const marked = new RegExp(`${MARK}\\d+x\\d|/volumes/copies/`);
     const left = [...exported, ...current, ...pathsOf(entries()), ...linesOf('nft', 'list', 'ruleset')].filter((text) =>
       marked.test(text),
@@ -194,7 +195,7 @@ async function measure(life: number): Promise<ClusterUse> {
   return { ...use, counts, pathsAndDescriptors: [...pathsOf(found), ...descriptors, ...distinct] };
 }
 
-// The Ingress proxy runs only while there is an Ingress. One stays, so that the same process serves both lives.
+// The Ingress proxy runs only while an Ingress exists. Keep one, so that the same process serves both measured runs.
 const backend = { service: { name: 'none', port: { number: 80 } } };
 const ingresses = '/apis/networking.k8s.io/v1/namespaces/default/ingresses';
 const rules = [{ host: 'stays.example', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }];

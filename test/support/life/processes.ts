@@ -7,18 +7,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { eventually } from '../lab.ts';
 
 const INSPECTOR = 'http://127.0.0.1:9229/json/list';
-/** A process may be in the middle of a request, so the least of some samples counts. */
+/** The number of samples. A process may be in the middle of a request, so the smallest sample counts. */
 const SAMPLES = 4;
 const SAMPLE_MS = 400;
 
 export interface NodeProcess {
   pid: number;
-  /** The node and the command: `n1 server`, `n2 telemetry`. */
+  /** The node name and its command, such as `n1 server` or `n2 telemetry`. */
   name: string;
 }
 
 export interface ProcessUse {
-  /** Without compiled code, which grows with use and not with history. */
+  /** The heap size without compiled code, which grows with use rather than with history. */
   heapKb: number;
   buffersKb: number;
   descriptors: number;
@@ -39,7 +39,7 @@ const fileOf = (pid: number, name: string): string =>
   orNothing(() => readFileSync(`/proc/${pid}/${name}`, 'utf8')) ?? '';
 const parentOf = (pid: number): number => Number(fileOf(pid, 'stat').replace(/.*\) /s, '').split(' ')[1]);
 
-/** The nodes in the data directory, and their companion processes. */
+/** Returns the node processes of the data directory, and their helper processes. */
 export function processesIn(data: string): NodeProcess[] {
   const commandOf = (pid: number): string | undefined => /\/main\.ts\0([^\0]+)/.exec(fileOf(pid, 'cmdline'))?.[1];
   const nodeIn = (pid: number): string | undefined =>
@@ -62,7 +62,10 @@ export const childCommandsOf = (pid: number): string[] =>
 
 const socketOf = (pid: number): string => `\0kontiki-life-${pid}`;
 
-/** Runs in the measured process. It answers each connection with the process's use, after a collection of garbage. */
+/**
+ * Runs inside the measured process. It answers each connection with the process's resource use, after a garbage
+ * collection.
+ */
 function serveUse(path: string): void {
   const v8 = process.getBuiltinModule('v8');
   v8.setFlagsFromString('--expose-gc');
@@ -97,14 +100,14 @@ async function ask(pid: number, question: Question): Promise<ProcessUse> {
 
 const serving = new Set<number>();
 
-/** With `snapshotPath` it also writes a heap snapshot, which stops the process for seconds. */
+/** Measures a process. With `snapshotPath` it also writes a heap snapshot, which pauses the process for seconds. */
 export async function measureProcess(pid: number, snapshotPath?: string): Promise<ProcessUse> {
   if (!serving.has(pid)) await inject(pid, `(${String(serveUse)})(${JSON.stringify(socketOf(pid))})`);
   serving.add(pid);
   const samples: ProcessUse[] = [];
   for (let sample = 0; sample < SAMPLES; sample += 1) {
     await sleep(SAMPLE_MS);
-    // Buffers are freed after the collection that finds them.
+    // Buffers are freed only after the collection that finds them dead.
     samples.push(await ask(pid, { isCollected: sample < 2 }));
   }
   if (snapshotPath !== undefined) await ask(pid, { isCollected: false, snapshotPath });
@@ -124,7 +127,10 @@ const targets = (): Promise<{ webSocketDebuggerUrl: string }[] | undefined> =>
     () => undefined,
   );
 
-/** Runs code in a process through its inspector, which is closed again: all processes would use the same port. */
+/**
+ * Runs code in a process through its inspector. The inspector is closed afterwards, because all processes would use the
+ * same port.
+ */
 async function inject(pid: number, code: string): Promise<void> {
   process.kill(pid, 'SIGUSR1');
   const [target] = await eventually(`process ${pid} opens its inspector`, 20_000, targets);

@@ -1,4 +1,4 @@
-/** Requests and streams of an administrator, to the API ports of a local cluster. */
+/** Sends an administrator's requests and streams to the API ports of a local cluster. */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -13,11 +13,11 @@ import type { LifeApi } from './acts.ts';
 
 const HOST = '127.0.0.1';
 const TIMEOUT_MS = 60_000;
-/** Idle connections close soon, so that they do not count among the servers' descriptors. */
+/** The idle timeout of connections. It is short, so that they do not count among the servers' open descriptors. */
 export const IDLE_MS = 1000;
 
 export interface RealApi extends LifeApi {
-  /** Opens a stream, and resets its connection when the answer has begun, or at once if `isEarly`. */
+  /** Opens a stream and resets its connection once the response has begun, or at once if `isEarly`. */
   drop(path: string, options: { headers: Record<string, string>; method?: string; isEarly: boolean }): Promise<void>;
 }
 
@@ -41,7 +41,7 @@ export const spdyHeaders = (protocol: string): Record<string, string> => ({
   'content-length': '0',
 });
 
-/** The ports take turns. */
+/** Connects to the API. Requests rotate through the given ports. */
 export function connectApi(kubeconfig: string, ports: readonly number[]): RealApi {
   const { clusters, users } = parse(readFileSync(kubeconfig, 'utf8')) as Kubeconfig;
   const pem = (base64 = ''): Buffer => Buffer.from(base64, 'base64');
