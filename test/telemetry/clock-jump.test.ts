@@ -1,4 +1,4 @@
-/** The histories of metrics, logs, objects and traces, while the clock jumps forward and returns. */
+/** Tests of the histories of metrics, logs, objects and traces when the clock jumps forward and back. */
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,10 @@ const DAY_MS = 24 * HOUR_MS;
 const AHEAD_MS = 20 * DAY_MS;
 const LIMITS = { bytesMax: 1 << 30, ageMsMax: DAY_MS };
 
-/** A clock that has been right for a day. It begins at today's date, since files are born by the real one. */
+/**
+ * Returns a machine whose clock has been right for a day. It starts at today's date, because files get their timestamps
+ * from the real clock.
+ */
 function machine(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kt-jump-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
@@ -29,7 +32,7 @@ function machine(t: ExecutionContext) {
 }
 
 for (const aheadMinutes of [1, 45, 100])
-  test(`metrics keep every sample from before a clock was ahead for ${aheadMinutes} min, and go on at once`, async (t) => {
+  test(`the metrics store keeps all earlier samples after the clock was ahead for ${aheadMinutes} min, and accepts new ones at once`, async (t) => {
     const { directory, clock, move, jump, now } = machine(t);
     const store = openSeriesStore({ path: join(directory, 'series.db'), log: memoryLog(), ...LIMITS });
     t.teardown(() => store.close());
@@ -49,7 +52,7 @@ for (const aheadMinutes of [1, 45, 100])
     t.deepEqual([...series[0]!.times], [...before, ...after]);
   });
 
-test('logs keep their files while the clock is ahead, and go on to new ones after it has returned', async (t) => {
+test('the log history keeps its files while the clock is ahead, and starts new files after it is corrected', async (t) => {
   const { directory, move, jump, now } = machine(t);
   const history = openHistory({ directory, limits: LIMITS, now, log: memoryLog() });
   const filesAfterTidying = async (): Promise<string[]> => {
@@ -69,7 +72,7 @@ test('logs keep their files while the clock is ahead, and go on to new ones afte
 });
 
 for (const beganAhead of [false, true])
-  test(`the object history keeps its changes through a jump, when it began ${beganAhead ? 'during' : 'before'} it`, (t) => {
+  test(`the object history keeps its changes through a clock jump when it began ${beganAhead ? 'during' : 'before'} the jump`, (t) => {
     const { directory, clock, move, jump, now } = machine(t);
     const history = openObjects(join(directory, 'objects.db'), { ...LIMITS, now });
     t.teardown(() => history.close());
@@ -85,7 +88,7 @@ for (const beganAhead of [false, true])
     t.is(history.at({ atMs, from: '/', to: '0' }).changed.length, 1);
   });
 
-test('traces stay while the clock is ahead, and are deleted a day later', (t) => {
+test('traces are kept while the clock is ahead, and are deleted a day after it is corrected', (t) => {
   const { directory, move, jump, now } = machine(t);
   const spans = openSpans(join(directory, 'spans.db'), { ...LIMITS, now });
   t.teardown(() => spans.close());

@@ -1,4 +1,7 @@
-/** The telemetry of one or more nodes without other processes: what the companions would run runs here, on a clock moved by hand. */
+/**
+ * Test fixture: the telemetry of one or more nodes in a single process. The code of the helper processes runs here,
+ * with a manually advanced clock.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +19,7 @@ import { memoryLog, type MemoryLog } from '#test/support/memory-log.ts';
 export interface TelemetryLab {
   telemetry: Telemetry;
   log: MemoryLog;
-  /** Kills the process, as the kernel does when memory ends. */
+  /** Kills the telemetry process, as the kernel does when memory runs out. */
   kill: () => void;
   starts: () => number;
 }
@@ -89,7 +92,7 @@ export function telemetryLab(
   return { nodes, hand, cut };
 }
 
-/** Two ends of one stream, without a window. */
+/** Returns the two ends of an in-memory stream without flow control. */
 function streamPair(): [ByteStream, ByteStream] {
   const ends = [0, 1].map(() => ({ chunks: [] as (Uint8Array | undefined)[], wake: (): void => undefined }));
   const [a, b] = ends as [(typeof ends)[0], (typeof ends)[0]];

@@ -1,4 +1,6 @@
-/** Pure: what is asked, what nodes answer, and how it becomes one history. */
+/**
+ * Tests of the pure parts of log and trace search: parsing queries, and merging the nodes' responses into one history.
+ */
 import test from 'ava';
 import type { Event } from '#src/api/objects/event.ts';
 import { mergeLogs, type NodeAnswer, withSpans } from '#src/telemetry/log-entries.ts';
@@ -13,7 +15,7 @@ const NOW_MS = Date.UTC(2026, 0, 2);
 const HOUR_MS = 3_600_000;
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 
-test('the parameters of a search, and what is told of wrong ones', (t) => {
+test('logQueryOf parses the parameters of a log search and reports invalid ones', (t) => {
   const of = (query: string) => logQueryOf(new URLSearchParams(query), NOW_MS);
   t.like(of(''), { sinceUs: 0, linesMax: 1000, follow: false });
   t.like(of('since=2h&until=2026-01-01T23:30:00Z&limit=5&search=x'), {
@@ -59,7 +61,7 @@ const event = (pod: string, atMs: number): Event => ({
   lastTimestamp: new Date(atMs).toISOString(),
 });
 
-test('lines of all nodes are in one order, with the restarts and Events of their Pods and time', (t) => {
+test('log lines of all nodes are merged in time order, with the restarts and Events of their Pods in that period', (t) => {
   const answers = [
     answerOf(
       'n1',
@@ -82,12 +84,12 @@ test('lines of all nodes are in one order, with the restarts and Events of their
   t.deepEqual(textsOf({}), [
     ...[false, 'a: n1 1000', 'b: n2 2000', 'c: main restarted', 'a: waits (3 times)', restart, last],
   ]);
-  // Of a search only Pods with such lines are of interest.
+  // A search shows restarts and Events only for Pods that have matching lines.
   t.deepEqual(textsOf({ search: 'n' }), [false, 'a: n1 1000', 'b: n2 2000', 'a: waits (3 times)', restart, last]);
   t.deepEqual(textsOf({ linesMax: 1 }), [true, last]);
 });
 
-test('spans stand below those that called them', (t) => {
+test('spans are listed below their parent spans', (t) => {
   const span = (spanId: string, parentId: string, beganUs: number) => ({
     traceId: TRACE,
     spanId,
@@ -118,7 +120,7 @@ test('spans stand below those that called them', (t) => {
   );
 });
 
-test('a request of OpenTelemetry says the same as protobuf and as JSON', (t) => {
+test('an OTLP trace request gives the same spans as protobuf and as JSON', (t) => {
   const json = {
     resourceSpans: [
       {
@@ -171,7 +173,7 @@ test('a request of OpenTelemetry says the same as protobuf and as JSON', (t) => 
   t.deepEqual([...protobufFields(Buffer.alloc(0))], []);
 });
 
-test('settings: what is right, and what is told of a mistake', (t) => {
+test('parseLogSettings accepts valid settings and describes errors in invalid ones', (t) => {
   const settings = parseLogSettings(`
     leaveOut: ['password=']
     send:

@@ -53,7 +53,7 @@ async function textsOf(history: History, more: Partial<Sought>): Promise<string[
   return (await searchHistory(history, sought(more))).lines.map(({ text }) => text);
 }
 
-test('lines are found by a part of a word, in any case, whether they have a block yet or not', async (t) => {
+test('log search finds a substring in any case, both in lines that are stored in a block and in those that are not yet', async (t) => {
   const history = createWorld().open();
   const source = sourceIn(history);
   history.append(
@@ -80,7 +80,7 @@ test('lines are found by a part of a word, in any case, whether they have a bloc
   history.close();
 });
 
-test('a search has limits of time and number; the newest lines win', async (t) => {
+test('log search honours its time range and line limit, and returns the newest lines', async (t) => {
   const history = createWorld().open();
   history.append(
     sourceIn(history, 'a'),
@@ -102,7 +102,7 @@ test('a search has limits of time and number; the newest lines win', async (t) =
   history.close();
 });
 
-test('an expression finds the same lines with the help of the index as without', async (t) => {
+test('a regular expression finds the same log lines with the index as without', async (t) => {
   const history = createWorld().open();
   history.append(
     sourceIn(history),
@@ -128,7 +128,7 @@ test('an expression finds the same lines with the help of the index as without',
   history.close();
 });
 
-test('an expression that takes for ever is refused, and so is one that is none', async (t) => {
+test('log search rejects a regular expression that is invalid or takes too long', async (t) => {
   const history = createWorld().open();
   history.append(
     sourceIn(history),
@@ -140,7 +140,7 @@ test('an expression that takes for ever is refused, and so is one that is none',
   history.close();
 });
 
-test('after a restart the position and the numbers go on, and lines that were not written are not there', async (t) => {
+test('after a restart, the log history resumes at its stored position and line number, and drops unflushed lines', async (t) => {
   const world = createWorld();
   const first = world.open();
   const source = sourceIn(first);
@@ -155,7 +155,7 @@ test('after a restart the position and the numbers go on, and lines that were no
     lines(5, (at) => `line ${at}`, 700),
     'at 705',
   );
-  // Killed here: nothing was closed.
+  // Simulate a kill here by not closing the history.
   const second = world.open();
   const again = sourceIn(second);
   t.is(again.position, 'at 700');
@@ -172,7 +172,7 @@ test('after a restart the position and the numbers go on, and lines that were no
   second.close();
 });
 
-test('the oldest file goes when there is no room or its time is over; every line that is left is found in order', async (t) => {
+test('the oldest log file is deleted by size or age, and all remaining lines are found in order', async (t) => {
   const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history);
@@ -199,7 +199,7 @@ test('the oldest file goes when there is no room or its time is over; every line
   history.close();
 });
 
-test('lines are read on in order over files in which their container was silent', async (t) => {
+test("a container's lines are read in order across log files in which it has no lines", async (t) => {
   const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 80 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history, 'a');
@@ -228,7 +228,7 @@ test('lines are read on in order over files in which their container was silent'
   history.close();
 });
 
-test('a damaged file costs its lines, not those before, and reading goes on from where these end', async (t) => {
+test('a damaged log file loses only its own lines, and reading resumes after the earlier files', async (t) => {
   const world = createWorld({ bytesMax: 1 << 30, ageMsMax: 8 * HOUR_MS });
   const history = world.open();
   const source = sourceIn(history);
@@ -258,7 +258,7 @@ test('a damaged file costs its lines, not those before, and reading goes on from
   again.close();
 });
 
-test('a file of the first format opens whole', async (t) => {
+test('a log file in format 1 is read completely', async (t) => {
   const world = createWorld();
   const packed = readFileSync(new URL('../fixtures/logs/format-1.db.gz', import.meta.url));
   writeFileSync(join(world.directory, 'lines-000001.db'), gunzipSync(packed));
@@ -279,7 +279,7 @@ test('a file of the first format opens whole', async (t) => {
 
 const SMALL = { bytesMax: 2 * 1024 * 1024, ageMsMax: 24 * HOUR_MS };
 
-/** A small history, and a way to log lines that do not compress. */
+/** Returns a small log history, and a function that logs incompressible lines. */
 function smallHistory(t: ExecutionContext) {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-logs-'));
   const log = memoryLog();
@@ -299,7 +299,7 @@ function smallHistory(t: ExecutionContext) {
   return { directory, history, open, log, write, files, bytes };
 }
 
-test('a loud Pod loses its own oldest lines, other Pods keep all of theirs, and the problem names it', async (t) => {
+test('a noisy Pod loses only its own oldest log lines, and the health problem names it', async (t) => {
   const { history, log, write, files, bytes } = smallHistory(t);
   const rounds = 24;
   for (let round = 0; round < rounds; round += 1) {
@@ -326,7 +326,7 @@ test('a loud Pod loses its own oldest lines, other Pods keep all of theirs, and 
   history.close();
 });
 
-test('a namespace of many loud Pods loses its own lines only', async (t) => {
+test('a namespace with many noisy Pods loses only its own log lines', async (t) => {
   const { history, log, write } = smallHistory(t);
   write('quiet', 'shop', 600);
   for (let job = 0; job < 12; job += 1) {
@@ -339,12 +339,12 @@ test('a namespace of many loud Pods loses its own lines only', async (t) => {
   history.close();
 });
 
-test('after a crash while two files were being joined, each line is there once', async (t) => {
+test('after a crash while two log files were being merged, each line appears exactly once', async (t) => {
   const { directory, history, open, write } = smallHistory(t);
   write('quiet', 'shop', 2500);
   await history.tidy();
   history.close();
-  // The state after the commit: both old files are still there.
+  // Recreate the state just after the commit, when both old files still exist.
   const path = (name: string): string => join(directory, `lines-00000${name}`);
   renameSync(path('2.db'), path('3.db'));
   for (const name of ['2.db', '2.db.replaces-1', '2.db.new']) writeFileSync(path(name), readFileSync(path('1.db')));

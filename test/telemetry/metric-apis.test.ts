@@ -1,4 +1,7 @@
-/** custom.metrics.k8s.io and external.metrics.k8s.io from a small metrics history, for the objects of a real registry. */
+/**
+ * Tests of custom.metrics.k8s.io and external.metrics.k8s.io, served from a small metrics history for the objects of a
+ * real registry.
+ */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -35,7 +38,7 @@ async function lab() {
     if (route.type !== 'resource') throw new Error(`${url} names no resource`);
     return (await run(apis.read(route, query))) as never;
   };
-  /** The values by the names of their objects, or the refusal. */
+  /** Returns the values keyed by object name, or the error. */
   const values = async (path: string): Promise<unknown> => {
     try {
       const { items } = await read(`custom.metrics.k8s.io/v1beta2/namespaces/default/${path}`);
@@ -49,7 +52,7 @@ async function lab() {
   return { add, away, read, values };
 }
 
-test('Pods: a counter is a rate under each of its names, for the Pods that the selector chooses', async (t) => {
+test('a custom Pod metric from a counter is a rate under each of its names, for the Pods that the selector matches', async (t) => {
   const { add, values } = await lab();
   for (const [name, rate] of Object.entries({ 'web-1': 2.5, 'web-2': 4, 'db-1': 8 }))
     for (const code of ['200', '500'])
@@ -63,7 +66,7 @@ test('Pods: a counter is a rate under each of its names, for the Pods that the s
   t.deepEqual(await values('pods/web-2/http_requests?metricLabelSelector=code!%3D200'), { 'web-2': '1' });
 });
 
-test('a series of the name itself goes before the rate of a counter', async (t) => {
+test("a series with exactly the metric's name takes precedence over the rate of a _total counter", async (t) => {
   const { add, values } = await lab();
   add('jobs', { pod: 'web-1' }, () => 7);
   add('jobs_total', { pod: 'web-1' }, (seconds) => seconds);
@@ -71,7 +74,7 @@ test('a series of the name itself goes before the rate of a counter', async (t) 
   t.deepEqual(await values('pods/*/jobs'), { 'web-1': '7' });
 });
 
-test('containers and their whole Pod do not count twice', async (t) => {
+test('a custom Pod metric does not count both the containers and the Pod-level series', async (t) => {
   const { add, values } = await lab();
   for (const [container, bytes] of Object.entries({ a: 10, b: 20, '': 31 }))
     add('container_memory_rss', { pod: 'web-1', ...(container !== '' && { container }) }, () => bytes);
@@ -80,7 +83,7 @@ test('containers and their whole Pod do not count twice', async (t) => {
   t.deepEqual(await values('pods/*/container_network_receive_bytes'), { 'web-1': '5' });
 });
 
-test('objects: by the label that names them; a Service also by its Pods', async (t) => {
+test("an object's custom metric comes from the label that names the object, or for a Service from its Pods", async (t) => {
   const { add, values } = await lab();
   for (const name of ['web-1', 'web-2', 'db-1']) add('hits', { pod: name }, () => 3);
   t.deepEqual(await values('services/web/hits'), { web: '6' });
@@ -90,7 +93,7 @@ test('objects: by the label that names them; a Service also by its Pods', async 
   t.deepEqual(await values('metrics/hits'), { default: '59' });
 });
 
-test('external metrics: each series with its labels, in the namespace only', async (t) => {
+test('external metrics return each series with its labels, from the requested namespace only', async (t) => {
   const { add, read } = await lab();
   add('queue_length', { queue: 'a' }, () => 12);
   add('queue_length', { queue: 'b' }, () => 1);
@@ -103,7 +106,7 @@ test('external metrics: each series with its labels, in the namespace only', asy
   t.like(items[0], { metricName: 'queue_length', metricLabels: { queue: 'a', namespace: 'default' }, value: '12' });
 });
 
-test('while a node is silent there are values of single Pods, and no sum that would be too low', async (t) => {
+test('while a node is unresponsive, per-Pod metrics are served but sums that could be too low fail', async (t) => {
   const { add, away, read, values } = await lab();
   for (const name of ['web-1', 'web-2']) add('hits', { pod: name, ingress: 'shop' }, () => 3);
   away.push({ node: 'n3', why: 'no link' });
@@ -116,7 +119,7 @@ test('while a node is silent there are values of single Pods, and no sum that wo
   });
 });
 
-test('v1beta1 names the metric in a field of its own', async (t) => {
+test('custom metrics v1beta1 returns the name in metricName, and v1beta2 in metric.name', async (t) => {
   const { add, read } = await lab();
   add('hits', { pod: 'web-1' }, () => 3);
   const [older] = (await read('custom.metrics.k8s.io/v1beta1/namespaces/default/pods/*/hits')).items;

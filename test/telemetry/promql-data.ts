@@ -1,4 +1,4 @@
-/** Series as a cluster has them, made from a seed, for the store and as OpenMetrics text for Prometheus. */
+/** Generates seeded series like those of a real cluster, for the store and as OpenMetrics text for Prometheus. */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { compileMatchers } from '#src/telemetry/series/matchers.ts';
 import {
@@ -14,12 +14,17 @@ import { steadyAt } from '#test/support/clock-reading.ts';
 
 export const START_MS = Date.UTC(2026, 4, 31, 22);
 export const END_MS = START_MS + 2 * 3_600_000;
-/** Off the full second, so that no sample lies on the edge of a window: Prometheus 2 includes the left edge, Prometheus 3 does not. */
+/**
+ * An offset from the full second, so that no sample lies on a window's edge. Prometheus 2 includes the left edge and
+ * Prometheus 3 does not.
+ */
 const OFF_MS = 7;
 
 type Shape = (prng: Prng) => (at: number) => number;
 
-/** Counters begin high: where one begins near zero, Prometheus 2 stretches it in another way. */
+/**
+ * Builds a counter. It starts high, because Prometheus 2 extrapolates differently for a counter that starts near zero.
+ */
 const counter =
   (step: number): Shape =>
   (prng) => {
@@ -43,7 +48,7 @@ const constant =
   () =>
     value;
 
-/** With a value that changes now and then. */
+/** Builds a series whose value changes only occasionally. */
 const state = (): Shape => (prng) => {
   let value = 0;
   return () => (value = prng.chance(0.02) ? 1 - value : value);
@@ -137,7 +142,7 @@ function* made(): Generator<Made> {
   yield one('odd_values', { case: 'negative', job: 'app' }, gauge(-50, -1));
 }
 
-/** Some series begin later, end earlier, or miss samples. */
+/** Generates the series. Some start late, end early, or miss samples. */
 export function makeSeries(seed: number): Series[] {
   const root = createPrng(seed);
   return Array.from(made(), ({ labels, shape, everyMs }) => {
@@ -172,7 +177,7 @@ export function openMetrics(series: readonly Series[]): string {
   return `${lines.join('\n')}\n# EOF\n`;
 }
 
-/** As scrapes: the samples of one moment together, and a check after each. */
+/** Writes the series to the store as scrapes would: all samples of one moment together, with a check after each. */
 export function fillStore(store: SeriesStore, series: readonly Series[]): void {
   const scrapes = new Map<number, Sample[]>();
   for (const { labels, times, values } of series)
@@ -187,7 +192,7 @@ export function fillStore(store: SeriesStore, series: readonly Series[]): void {
   }
 }
 
-/** The plainest source there can be. */
+/** Returns the simplest possible query source, backed by an array of series. */
 export function memorySource(series: readonly Series[], missing: string[] = []): Source {
   return {
     select(matchers, fromMs, toMs): Promise<Selection> {
@@ -205,7 +210,7 @@ export function memorySource(series: readonly Series[], missing: string[] = []):
   };
 }
 
-/** `1 2 _ stale 5`: samples with a fixed distance, the first at 0. */
+/** Builds a series from text such as `1 2 _ stale 5`, with samples at a fixed interval starting at time 0. */
 export function seriesOf(labels: Labels, text: string, everyMs = 15_000): Series {
   const samples = text.split(/\s+/).map((word, at) => ({ word, time: at * everyMs }));
   const present = samples.filter(({ word }) => word !== '_');

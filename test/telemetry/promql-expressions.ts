@@ -1,4 +1,4 @@
-/** Expressions as the usual rules and dashboards of a cluster write them, and others that users' own dashboards add. */
+/** PromQL expressions from a cluster's usual rules and dashboards, plus others that users' own dashboards add. */
 
 const RULES = `
 sum by (cluster, namespace, pod, container) (rate(container_cpu_usage_seconds_total{job="kubelet", image!=""}[5m])) * on (cluster, namespace, pod) group_left(node) topk by (cluster, namespace, pod) (1, max by (cluster, namespace, pod, node) (kube_pod_info{node!=""}))
@@ -184,5 +184,5 @@ sum by (job (up)
 const lines = (text: string): string[] => text.split('\n').filter((line) => line !== '');
 
 export const EXPRESSIONS = [...lines(RULES), ...lines(PANELS), ...lines(USERS)];
-/** With an error in every version of Prometheus. */
+/** Expressions that are errors in every version of Prometheus. */
 export const WRONG_EXPRESSIONS = lines(WRONG);

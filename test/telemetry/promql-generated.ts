@@ -1,4 +1,4 @@
-/** Expressions from a seed: well-typed, over the series of promql-data.ts. */
+/** Generates well-typed PromQL expressions from a seed, over the series of promql-data.ts. */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 
 const COUNTERS = [
@@ -49,7 +49,10 @@ export function generateExpressions(seed: number, count: number): string[] {
   return found;
 }
 
-/** Where Prometheus 2 has other answers: the left edge of a subquery inside of another, and deviations of infinite values. */
+/**
+ * Matches the expressions for which Prometheus 2 gives different results: nested subqueries (the left edge), and
+ * deviations of infinite values.
+ */
 const DIFFERS = [/:[^\]]*\].*:[^\]]*\]/, /std(?:dev|var)\b.*(?: \/ on|ln|log|exp)/];
 
 function pick<T>(prng: Prng, list: readonly T[]): T {

@@ -1,6 +1,8 @@
 /**
- * The same series in Prometheus and in our store: every expression must have the same answer, as an instant and as a range query.
- * Debian has Prometheus 2. Where Prometheus 3 differs, the data avoid the case (promql-data.ts), and promql/promql.test.ts has it.
+ * Loads the same series into Prometheus and into our store. Every expression must give the same result, as an instant
+ * and as a range query.
+ * Debian has Prometheus 2. Where Prometheus 3 differs, the data avoid the case (promql-data.ts), and
+ * promql/promql.test.ts covers it.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +22,10 @@ import { hasPrometheus, startPrometheus, type Prometheus } from './promql-server
 
 const GENERATED = isLong ? 300 : 25;
 const SEED = Number(process.env['KONTIKI_PROPERTY_SEED'] ?? 1);
-/** Sums in another order differ in their last bits, and differences of close numbers by more. */
+/**
+ * The tolerance for results. Sums in a different order differ in their last bits, and differences of close numbers by
+ * more.
+ */
 const TOLERANCE = 1e-7;
 
 const series = makeSeries(SEED);
@@ -33,7 +38,7 @@ test.after.always(() => {
 });
 const limits = { ...QUERY_LIMITS, clock: createClock() };
 
-// Between two samples, and between two steps of every subquery.
+// A query time that lies between two samples, and between two steps of every subquery.
 const INSTANT = { timeMs: END_MS - 600_250 };
 const RANGE = { startMs: START_MS + 1_800_250, endMs: END_MS - 600_000, stepMs: 300_000 };
 
@@ -50,7 +55,7 @@ async function ours(text: string, time: QueryTime): Promise<Outcome> {
 }
 
 async function theirs(prometheus: Prometheus, text: string, time: QueryTime): Promise<Outcome> {
-  // The name that the function had in Prometheus 2.
+  // Use the name that this function has in Prometheus 2.
   const query = text.replaceAll('double_exponential_smoothing', 'holt_winters');
   const { data, errorType } = await ('timeMs' in time
     ? prometheus.query('query', { query, time: String(time.timeMs / 1000) })
@@ -65,7 +70,10 @@ async function theirs(prometheus: Prometheus, text: string, time: QueryTime): Pr
 
 type Element = { metric: Record<string, string>; value?: [number, string] };
 
-/** Sorted by labels. Where the query asks for an order, the values are compared in it as well; equal ones have none. */
+/**
+ * Sorts a result by labels for comparison. If the query asks for an order, the sequence of values is compared too;
+ * equal values may be in any order.
+ */
 function comparable(outcome: Outcome, text: string): unknown {
   if (!('result' in outcome) || (outcome.resultType !== 'vector' && outcome.resultType !== 'matrix')) return outcome;
   const result = outcome.result as Element[];
@@ -74,7 +82,7 @@ function comparable(outcome: Outcome, text: string): unknown {
   return { ...outcome, result: result.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)), ordered };
 }
 
-/** The path to the first difference. */
+/** Returns the path to the first difference. */
 function difference(mine: unknown, other: unknown, path = ''): string | undefined {
   if (typeof mine === 'string' && typeof other === 'string') {
     if (mine === other) return undefined;
@@ -96,23 +104,26 @@ function difference(mine: unknown, other: unknown, path = ''): string | undefine
   return undefined;
 }
 
-needs('prometheus and promtool', hasPrometheus())('expressions have the answers of Prometheus', async (t) => {
-  t.timeout(120_000);
-  const prometheus = await startPrometheus(openMetrics(series));
-  t.teardown(() => prometheus.close());
-  const differences: string[] = [];
-  let answers = 0;
-  for (const text of [...EXPRESSIONS, ...WRONG_EXPRESSIONS, ...generateExpressions(SEED, GENERATED)])
-    for (const time of [INSTANT, RANGE]) {
-      const [mine, other] = await Promise.all([ours(text, time), theirs(prometheus, text, time)]);
-      const found = difference(comparable(mine, text), comparable(other, text));
-      if (found !== undefined) differences.push(`${text}\n  ${'timeMs' in time ? 'instant' : 'range'} ${found}`);
-      else if ('result' in mine && JSON.stringify(mine.result) !== '[]') answers++;
-    }
-  t.deepEqual(differences, []);
-  t.true(answers > GENERATED, `only ${answers} answers were not empty`);
-});
+needs('prometheus and promtool', hasPrometheus())(
+  'PromQL expressions give the same results as a real Prometheus',
+  async (t) => {
+    t.timeout(120_000);
+    const prometheus = await startPrometheus(openMetrics(series));
+    t.teardown(() => prometheus.close());
+    const differences: string[] = [];
+    let answers = 0;
+    for (const text of [...EXPRESSIONS, ...WRONG_EXPRESSIONS, ...generateExpressions(SEED, GENERATED)])
+      for (const time of [INSTANT, RANGE]) {
+        const [mine, other] = await Promise.all([ours(text, time), theirs(prometheus, text, time)]);
+        const found = difference(comparable(mine, text), comparable(other, text));
+        if (found !== undefined) differences.push(`${text}\n  ${'timeMs' in time ? 'instant' : 'range'} ${found}`);
+        else if ('result' in mine && JSON.stringify(mine.result) !== '[]') answers++;
+      }
+    t.deepEqual(differences, []);
+    t.true(answers > GENERATED, `only ${answers} answers were not empty`);
+  },
+);
 
-test('every wrong expression has an error of its own type', async (t) => {
+test('every invalid PromQL expression gives an error with an errorType', async (t) => {
   for (const text of WRONG_EXPRESSIONS) t.true('errorType' in (await ours(text, INSTANT)), text);
 });

@@ -1,4 +1,4 @@
-/** A Prometheus on a port of its own with recorded series, for comparison. */
+/** Starts a real Prometheus on its own port with recorded series, for comparison. */
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
@@ -21,7 +21,7 @@ export interface Prometheus {
   readonly process: ChildProcess;
   readonly directory: string;
   query(path: 'query' | 'query_range', parameters: Record<string, string>): Promise<ApiAnswer>;
-  /** @throws unless it is accepted */
+  /** Sends a POST request, and throws unless Prometheus accepts it. */
   post(path: string, body: Buffer): Promise<void>;
   close(): Promise<void>;
 }
@@ -36,7 +36,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** `text`: OpenMetrics with times. */
+/** Starts Prometheus with the samples in `text`, which is OpenMetrics with timestamps. */
 export async function startPrometheus(text: string, flags: readonly string[] = []): Promise<Prometheus> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-prometheus-'));
   const [metrics, config, data] = ['metrics.txt', 'config.yaml', 'data'].map((name) => join(directory, name));
@@ -77,7 +77,7 @@ export async function startPrometheus(text: string, flags: readonly string[] = [
     });
   const deadline = performance.now() + START_MS_MAX;
   for (;;) {
-    const ready = await ask('GET', '/-/ready').catch(() => undefined); // It does not listen yet.
+    const ready = await ask('GET', '/-/ready').catch(() => undefined); // The request fails while Prometheus is not listening yet.
     if (ready?.status === 200) break;
     if (performance.now() > deadline || child.exitCode !== null) {
       await close();

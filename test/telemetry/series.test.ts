@@ -1,4 +1,4 @@
-/** The store of series: what it keeps, what it may lose, and what it refuses. */
+/** Tests of the time series store: which samples it keeps, which it may lose, and which it rejects. */
 import { execFileSync } from 'node:child_process';
 import {
   copyFileSync,
@@ -60,7 +60,10 @@ function lab(t: ExecutionContext): Lab {
 
 const labels = (pod: string): Labels => ({ __name__: 'x_total', pod });
 
-/** A scrape every 15 seconds, and a check after each; the value is the number of the scrape unless `valueAt` says another. */
+/**
+ * Appends a scrape every 15 seconds and runs the store's `check` after each. The value is the number of the scrape,
+ * unless `valueAt` is given.
+ */
 function fill(
   store: SeriesStore,
   {
@@ -95,7 +98,7 @@ async function read(
   );
 }
 
-test('samples of several windows come back whole, from memory, blocks, and after a restart', async (t) => {
+test('the series store returns all samples of several time windows from memory, from blocks and after a restart', async (t) => {
   const { open } = lab(t);
   const store = open();
   fill(store, { toMs: START_MS + 2 * HOUR_MS });
@@ -116,7 +119,7 @@ test('samples of several windows come back whole, from memory, blocks, and after
   t.deepEqual(await read(open()), all);
 });
 
-test('a crash costs what came after the last entry of the journal', async (t) => {
+test('a crash of the series store loses only the samples after the last journal entry', async (t) => {
   const { open, path } = lab(t);
   const store = open();
   fill(store, { toMs: START_MS + HOUR_MS + 70_000 });
@@ -128,7 +131,7 @@ test('a crash costs what came after the last entry of the journal', async (t) =>
   t.true(before.length - reopened.length <= 4, `${before.length - reopened.length} samples of 15 s are lost`);
 });
 
-test('values of every kind are kept exactly', async (t) => {
+test('the series store returns every kind of floating-point value exactly as it was appended', async (t) => {
   const { open } = lab(t);
   const store = open();
   const values = [
@@ -159,7 +162,7 @@ test('values of every kind are kept exactly', async (t) => {
   );
 });
 
-test('a series that misses scrapes keeps its own times', async (t) => {
+test('a series that is missing from some scrapes keeps its own timestamps', async (t) => {
   const { open } = lab(t);
   const store = open();
   for (let at = 0; at < 300; at++) {
@@ -181,7 +184,7 @@ test('a series that misses scrapes keeps its own times', async (t) => {
   }
 });
 
-test('samples that are not newer than the last one are dropped and counted', async (t) => {
+test('the series store drops and counts samples that are not newer than the last one of their series', async (t) => {
   const { open } = lab(t);
   const store = open();
   const sample = { labels: labels('a'), value: 1 };
@@ -195,13 +198,13 @@ test('samples that are not newer than the last one are dropped and counted', asy
   t.is((await read(store))['a']?.length, 1);
 });
 
-test('samples that were sent late are kept: among others, in new series, in thinned blocks, and after a restart', async (t) => {
+test('the series store keeps pushed samples that arrive late: between others, in new series, in downsampled blocks, after a restart', async (t) => {
   const { open } = lab(t);
   const store = open();
   const toMs = START_MS + 6 * HOUR_MS;
   fill(store, { toMs });
   const never = (): void => t.fail('nothing is refused');
-  // An agent sends what it has measured in the first two hours, and what the store has in part.
+  // An agent sends the samples that it measured in the first two hours. The store already has some of them.
   const late: number[] = [];
   for (let time = START_MS; time < START_MS + 2 * HOUR_MS; time += 60_000) late.push(time);
   late.push(toMs - HOUR_MS + 7500);
@@ -236,7 +239,7 @@ test('samples that were sent late are kept: among others, in new series, in thin
   await check(open());
 });
 
-test('a sample that was sent is refused when it is older than the last one of its series, but not when it is there', (t) => {
+test('a pushed sample that is older than the last one of its series is rejected, unless it is an exact duplicate', (t) => {
   const { open } = lab(t);
   const store = open({ seriesMax: 1 });
   const refused: string[] = [];
@@ -257,7 +260,7 @@ test('a sample that was sent is refused when it is older than the last one of it
   t.deepEqual(refused, [old, old, 'one series too many']);
 });
 
-test('series past the limit are refused and counted; those that exist go on', async (t) => {
+test('the series store rejects and counts new series beyond its limit, and existing series still get samples', async (t) => {
   const { open, log } = lab(t);
   const store = open({ seriesMax: 100 });
   for (let round = 0; round < 2; round++)
@@ -269,7 +272,7 @@ test('series past the limit are refused and counted; those that exist go on', as
   t.is(log.lines.filter(({ message }) => message.includes('no more than 100 series')).length, 1);
 });
 
-test('series that ended long ago make room for new ones', async (t) => {
+test('series that ended long ago are evicted from a full store to make space for new ones', async (t) => {
   const { open } = lab(t);
   const store = open({ seriesMax: 100 });
   const pods = (name: string): string[] => Array.from({ length: 60 }, (_, at) => `${name}-${at}`);
@@ -282,7 +285,7 @@ test('series that ended long ago make room for new ones', async (t) => {
   t.deepEqual(Object.keys(await read(open())), found);
 });
 
-test('labels: empty ones equal missing ones, names and values are listed', async (t) => {
+test('the series store treats an empty label as a missing one, and lists label names and values', async (t) => {
   const { open } = lab(t);
   const store = open();
   store.append(START_MS, [{ labels: { pod: 'a', __name__: 'x_total', empty: '' }, value: 1 }]);
@@ -300,7 +303,7 @@ test('labels: empty ones equal missing ones, names and values are listed', async
   });
 });
 
-test('old samples are thinned, and counters stay right, also where they begin again', async (t) => {
+test('downsampling of old samples keeps queries on counters accurate, also across counter resets', async (t) => {
   const { open } = lab(t);
   const whole = open();
   const thin = open({ path: `${lab(t).path}` });
@@ -330,13 +333,13 @@ test('old samples are thinned, and counters stay right, also where they begin ag
     const want = numbers(exact);
     const got = numbers(thinned);
     t.is(got.length, want.length, query);
-    // An edge that moved by one scrape changes how far the increase is stretched.
+    // When the edge of a window moves by one scrape, the increase is extrapolated by a different amount.
     const wrong = want.filter((value, at) => Math.abs(value - (got[at] ?? NaN)) > 0.12 * Math.abs(value) + 1e-9);
     t.true(wrong.length <= want.length * 0.05, `${query}: ${wrong.length} of ${want.length} differ`);
   }
 });
 
-test('what is too old goes, with its series; after a jump of the clock only when it lasts', async (t) => {
+test('expired samples are deleted with their series, but after a clock jump only once the new time has persisted', async (t) => {
   const { open } = lab(t);
   const store = open({ ageMsMax: 3 * HOUR_MS });
   fill(store, { toMs: START_MS + HOUR_MS, pods: ['old'] });
@@ -348,7 +351,7 @@ test('what is too old goes, with its series; after a jump of the clock only when
   t.is(store.stats().series, 0);
 });
 
-test('a file that is too large loses its oldest part', async (t) => {
+test('the series store deletes its oldest samples when its file exceeds the size limit', async (t) => {
   const { open } = lab(t);
   const bytesMax = 160_000;
   const store = open({ bytesMax });
@@ -364,7 +367,7 @@ test('a file that is too large loses its oldest part', async (t) => {
   t.is(kept.at(-1)?.[0], START_MS + 5 * HOUR_MS - 15_000);
 });
 
-test('a clock that was set back: the samples of its future are dropped after ten minutes', async (t) => {
+test('after the clock is set back, the series store drops the samples that now lie in the future after ten minutes', async (t) => {
   const { open } = lab(t);
   const store = open();
   fill(store, { toMs: START_MS + 6 * HOUR_MS });
@@ -393,7 +396,7 @@ for (const [what, damage] of [
     },
   ],
 ] as const)
-  test(`a file that ${what} is put aside, and a new one begins`, async (t) => {
+  test(`a series file that ${what} is moved aside, and the store starts a new one`, async (t) => {
     const { open, path, log } = lab(t);
     const store = open();
     fill(store, { toMs: START_MS + 2 * HOUR_MS });
@@ -410,7 +413,7 @@ for (const [what, damage] of [
     t.is((await read(open(), X, fromMs))['a']?.length, 240);
   });
 
-test('a file that cannot be opened yet: samples stay in memory, and join it later', async (t) => {
+test('while the series file cannot be opened, samples stay in memory, and they are merged into it later', async (t) => {
   const { open, path, log } = lab(t);
   const first = open();
   fill(first, { toMs: START_MS + HOUR_MS, pods: ['a', 'old'] });
@@ -443,14 +446,14 @@ function canMount(): boolean {
     execFileSync('umount', [directory], { stdio: 'ignore' });
     return true;
   } catch {
-    return false; // Not root, or in a container that may not.
+    return false; // The process is not root, or runs in a container that may not mount.
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
 needs('the right to mount a small disk', canMount())(
-  'a full disk stops writing, not answers, and writing goes on',
+  'on a full disk the series store stops writing but still answers queries, and resumes writing when there is space',
   async (t) => {
     const { open, path, log } = lab(t);
     const disk = join(path, '..', 'disk');
@@ -484,14 +487,14 @@ needs('the right to mount a small disk', canMount())(
   },
 );
 
-test('a file of the first format opens whole: blocks, thinned ones, and the journal', async (t) => {
+test('a series file in format 1 is read completely: blocks, downsampled blocks and the journal', async (t) => {
   const { open, path } = lab(t);
   writeFileSync(path, gunzipSync(readFileSync(new URL('../fixtures/series/format-1.db.gz', import.meta.url))));
   const all = await read(open());
   t.deepEqual(Object.keys(all), ['a', 'b']);
   const [a = [], b = []] = [all['a'], all['b']];
   t.is(a.length, b.length);
-  // 980 scrapes, of which those of the first hours are thinned to one in 30 seconds.
+  // The fixture has 980 scrapes. Those of the first hours are downsampled to one per 30 seconds.
   t.deepEqual(
     a.slice(-480).map(([, value]) => value),
     Array.from({ length: 480 }, (_, at) => 500 + at),
@@ -503,7 +506,7 @@ test('a file of the first format opens whole: blocks, thinned ones, and the jour
   }
 });
 
-test('a full store still takes the series that alerts need, up to a bound, and names what it drops', (t) => {
+test('a full series store still accepts the series that alerts need, up to a limit, and reports which metrics it drops', (t) => {
   const { open, log } = lab(t);
   const store = open({ seriesMax: 100 });
   const add = (name: string, count: number): void =>

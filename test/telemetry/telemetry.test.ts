@@ -1,4 +1,4 @@
-/** Questions to the telemetry process of a node, and to those of others. */
+/** Tests of requests to the telemetry process of the local node and of other nodes. */
 import test from 'ava';
 import { Fault } from '#src/base/fault.ts';
 import { telemetryLab } from './lab.ts';
@@ -18,7 +18,7 @@ const says = (node: string) => ({
   }),
 });
 
-test('a question starts the process, and is answered by a node, by all, or with the reason why not', async (t) => {
+test('a request starts the telemetry process, and returns the response of one node or all nodes, or the reason for a failure', async (t) => {
   const { nodes, hand, cut } = telemetryLab(t, { nodes: ['n1', 'n2', 'n3'], parts: says });
   const { n1 } = nodes;
   t.is(n1?.starts(), 0);
@@ -42,7 +42,7 @@ test('a question starts the process, and is answered by a node, by all, or with 
   await t.throwsAsync(async () => await late, { code: 'TELEMETRY_TIMEOUT' });
 });
 
-test('a process that dies fails what it was asked, and is started again after a pause', async (t) => {
+test('when the telemetry process dies, its pending requests fail and it is restarted after a delay', async (t) => {
   const { nodes, hand } = telemetryLab(t, { nodes: ['n1'], parts: says });
   const { n1 } = nodes;
   await n1?.telemetry.ask('greeting.say', 'you', { timeoutMs });
@@ -54,7 +54,7 @@ test('a process that dies fails what it was asked, and is started again after a 
   t.is(await n1?.telemetry.ask('greeting.say', 'again', { timeoutMs }), 'n1 greets again');
 });
 
-test('a part that cannot open takes no other one with it', async (t) => {
+test('a telemetry component that fails to open does not stop the other components', async (t) => {
   const { nodes } = telemetryLab(t, {
     nodes: ['n1'],
     parts: (node) => ({

@@ -7,7 +7,7 @@ import type { Span } from '#src/telemetry/traces/span.ts';
 import { openSpans } from '#src/telemetry/traces/store.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
-test('spans that cannot be kept do not keep out those that follow', (t) => {
+test('a batch of spans that cannot be stored does not block later batches', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
   const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 1 << 30, now: () => steadyAt(1) });
   t.teardown(() => {
@@ -36,7 +36,7 @@ test('spans that cannot be kept do not keep out those that follow', (t) => {
   );
 });
 
-test('a file of the first format opens whole', (t) => {
+test('a span database in format 1 is read completely', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const path = join(directory, 'spans.db');
@@ -69,7 +69,7 @@ test('a file of the first format opens whole', (t) => {
   t.is(spans.find({ traceId }).length, 4);
 });
 
-test('when the spans take too much space, the largest namespace loses its oldest', (t) => {
+test('when the span store exceeds its size limit, the oldest spans of the largest namespace are deleted', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-spans-'));
   let nowMs = 1;
   const spans = openSpans(join(directory, 'spans.db'), { bytesMax: 200_000, now: () => steadyAt(nowMs) });

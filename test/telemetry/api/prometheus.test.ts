@@ -1,4 +1,4 @@
-/** Prometheus' HTTP API over the stores of two nodes, on a clock moved by hand. */
+/** Tests of the Prometheus HTTP API over the stores of two nodes, with a manually advanced clock. */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -90,7 +90,7 @@ function lab(t: ExecutionContext) {
     const atMs = (6 + minute) * MINUTE;
     own.append(atMs, [{ labels: { __name__: 'x_total', namespace: 'shop', node: 'n1' }, value: value * 60 }]);
     other.append(atMs, [{ labels: { __name__: 'x_total', namespace: 'other', node: 'n2' }, value: value * 120 }]);
-    // Told by the leader's node, which changed.
+    // This series is recorded by the leader's node, and the leader changes after two minutes.
     (minute < 2 ? own : other).append(atMs, [{ labels: { __name__: 'moved' }, value }]);
   }
   const ask = async (path: string, params: Record<string, string> = {}, namespace?: string) => {
@@ -101,7 +101,7 @@ function lab(t: ExecutionContext) {
   return { api, ask, away, own };
 }
 
-test('an instant query finds the series of all nodes', async (t) => {
+test('an instant query finds the series of all nodes, and warns about a node that did not respond', async (t) => {
   const { ask, away } = lab(t);
   t.deepEqual(await ask('query', { query: 'sum by (node) (x_total)', time: '540' }), {
     code: 200,
@@ -120,7 +120,7 @@ test('an instant query finds the series of all nodes', async (t) => {
   ]);
 });
 
-test('a series that moved from one node to the other is one', async (t) => {
+test('a series that moved from one node to another is returned as one series', async (t) => {
   const { ask } = lab(t);
   const { data } = await ask('query_range', { query: 'moved', start: '360', end: '1970-01-01T00:09:00Z', step: '1m' });
   t.deepEqual(data, {
@@ -139,7 +139,7 @@ test('a series that moved from one node to the other is one', async (t) => {
   } as never);
 });
 
-test('labels, values and series, with and without selectors', async (t) => {
+test('the labels, label values and series endpoints work with and without selectors', async (t) => {
   const { ask } = lab(t);
   t.deepEqual((await ask('labels')).data, ['__name__', 'namespace', 'node'] as never);
   t.deepEqual((await ask('label/__name__/values')).data, ['moved', 'x_total'] as never);
@@ -151,7 +151,7 @@ test('labels, values and series, with and without selectors', async (t) => {
   t.deepEqual([cut.data, cut.warnings], [['n1'] as never, ['results truncated due to limit']]);
 });
 
-test('confined to a namespace, no expression finds another one', async (t) => {
+test('a Prometheus API request confined to a namespace finds no series of another namespace', async (t) => {
   const { ask, api } = lab(t);
   for (const query of [
     'x_total',
@@ -173,7 +173,7 @@ test('confined to a namespace, no expression finds another one', async (t) => {
   t.is(page.body, '# TYPE x_total counter\nx_total{namespace="shop",node="n1",instance=""} 240 540000\n');
 });
 
-test('names may have all characters; on a page for other readers they have underscores', async (t) => {
+test('metric and label names may contain any character, and /federate escapes them with underscores', async (t) => {
   const { api, ask, own } = lab(t);
   own.append(10 * MINUTE, [{ labels: { __name__: 'http.größe', 'http.method': 'GET' }, value: 3 }]);
   t.deepEqual((await ask('query', { query: '{"http.größe","http.method"="GET"}' })).data, {
@@ -184,7 +184,7 @@ test('names may have all characters; on a page for other readers they have under
   t.is(other.body, '# TYPE http_gr__e untyped\nhttp_gr__e{http_method="GET",instance=""} 3 600000\n');
 });
 
-test('rules are told by the node that evaluates them', async (t) => {
+test("the rules and alerts endpoints report the evaluating node's state, filtered by namespace", async (t) => {
   const { ask } = lab(t);
   t.like((await ask('rules', { type: 'record' })).data, { groups: [{ rules: [{ name: 'r' }] }] });
   t.like((await ask('alerts')).data, { alerts: [{ state: 'firing' }] });
@@ -193,7 +193,7 @@ test('rules are told by the node that evaluates them', async (t) => {
   t.deepEqual((await ask('rules', {}, 'other')).data, { groups: [] } as never);
 });
 
-test('as Grafana begins', async (t) => {
+test('the requests that Grafana sends when it connects all succeed', async (t) => {
   const { ask } = lab(t);
   t.deepEqual((await ask('query', { query: '1+1', time: '4' })).data, {
     resultType: 'scalar',
@@ -205,7 +205,7 @@ test('as Grafana begins', async (t) => {
   t.deepEqual((await ask('metadata', { metric: 'x_total' })).data, { x_total: [METADATA.get('x_total')] } as never);
 });
 
-test('what is known of metrics comes from all nodes', async (t) => {
+test('the metadata endpoints merge the metric metadata of all nodes', async (t) => {
   const { ask, own } = lab(t);
   const up = { type: 'gauge', help: 'h', unit: '' };
   const all = {
@@ -225,7 +225,7 @@ test('what is known of metrics comes from all nodes', async (t) => {
   t.deepEqual((await ask('targets/metadata', {}, 'other')).data, [] as never);
 });
 
-test('the queries of the manual about last night have answers', async (t) => {
+test("the example queries in docs/metrics.md about last night's memory use return results", async (t) => {
   const { ask, own } = lab(t);
   const page = readFileSync(new URL('../../../docs/metrics.md', import.meta.url), 'utf8');
   const [, section = ''] = /\n## Which Pod used most memory last night\?\n(.*?)\n## /s.exec(page) ?? [];
@@ -247,7 +247,7 @@ test('the queries of the manual about last night have answers', async (t) => {
   });
 });
 
-test('what a Prometheus tells of itself', async (t) => {
+test('the Prometheus status, readiness and alertmanagers endpoints respond as Prometheus does', async (t) => {
   const { api, ask } = lab(t);
   for (const path of ['-/ready', '-/healthy']) t.like(await api({ path, params: [] }), { status: 200 });
   t.like((await ask('status/runtimeinfo')).data, { storageRetention: '24h or 512MB', reloadConfigSuccess: true });
@@ -293,7 +293,7 @@ for (const [path, params, status, error] of [
     t.regex(answer.error ?? '', error);
   });
 
-test('series on their way between nodes keep their numbers', (t) => {
+test('packSeries and unpackSeries preserve all values, including NaN and stale markers', (t) => {
   const times = new Float64Array([1, 2, 3]);
   const series: Series[] = [
     { labels: { a: 'ä' }, times, values: new Float64Array([Number.NaN, STALE, Infinity]) },
@@ -302,13 +302,13 @@ test('series on their way between nodes keep their numbers', (t) => {
   ];
   const packed = packSeries(series);
   t.true(packed.length < 8 * 9 + 120, 'equal times are sent once');
-  // As it comes from a link: anywhere in a larger piece of memory.
+  // Shift the bytes to an unaligned offset in a larger buffer, as they would arrive from a peer link.
   const moved = new Uint8Array(packed.length + 3);
   moved.set(packed, 3);
   t.deepEqual(unpackSeries(moved.subarray(3)).series, series);
 });
 
-test('samples of an earlier namespace of the same name are not found', async (t) => {
+test('the Prometheus API hides samples of an earlier namespace with the same name', async (t) => {
   const { api } = lab(t);
   const ask = async (path: string, params: Record<string, string>, sinceMs: number): Promise<string> =>
     (await api({ path, params: Object.entries(params), namespace: 'shop', sinceMs })).body;

@@ -1,4 +1,4 @@
-/** Range queries whose earlier steps are remembered give the same answers as those that are evaluated whole. */
+/** Tests that range queries with cached earlier steps give the same results as queries evaluated in full. */
 import test from 'ava';
 import { createRangeMemory } from '#src/telemetry/api/query-cache.ts';
 import { evaluate, QUERY_LIMITS, QueryProblem, readExpression, type Answer } from '#src/telemetry/promql/promql.ts';
@@ -35,7 +35,7 @@ function lab(missing: string[] = []) {
   return {
     hand,
     read,
-    /** The last hour, remembered and whole. */
+    /** Evaluates a query over the last hour, both with the cache and in full. */
     ask: async (query: string) => {
       const endMs = Math.floor(hand.clock.wallMs() / STEP_MS) * STEP_MS;
       const time = { startMs: Math.max(START_MS, endMs - 60 * MINUTE), endMs, stepMs: STEP_MS };
@@ -47,7 +47,7 @@ function lab(missing: string[] = []) {
   };
 }
 
-test('every expression has the same answer as without a memory, as time goes on', async (t) => {
+test('every expression gives the same result with the range cache as without, as time advances', async (t) => {
   const { ask, hand } = lab();
   for (let round = 0; round < 2; round += 1) {
     for (const query of [...EXPRESSIONS, 'up @ end()', 'sum(rate(up[5m] @ start()))']) {
@@ -58,7 +58,7 @@ test('every expression has the same answer as without a memory, as time goes on'
   }
 });
 
-test('only the last minutes are read again, unless a node was silent or the query looks elsewhere', async (t) => {
+test('a cached range query re-reads only the last minutes, unless a node did not respond or the query has a negative offset', async (t) => {
   const spans = async (query: string, missing: string[] = []): Promise<number> => {
     const { ask, hand, read } = lab(missing);
     await ask(query);
@@ -71,7 +71,7 @@ test('only the last minutes are read again, unless a node was silent or the quer
   t.true((await spans('{__name__=~".+"}', ['n3'])) > 60 * MINUTE);
 });
 
-test('after ten minutes all is read again, since old samples may have come late', async (t) => {
+test('a cached range query is re-read in full after ten minutes, since old samples may have arrived late', async (t) => {
   const { ask, hand, read } = lab([]);
   for (let minute = 0; minute < 10; minute += 1) {
     await ask('{__name__=~".+"}');
@@ -82,7 +82,7 @@ test('after ten minutes all is read again, since old samples may have come late'
   t.true((read[0] ?? 0) > 60 * MINUTE);
 });
 
-test('a clock that was set back gets no steps from its future', async (t) => {
+test('the range cache serves no steps from the future after the clock is set back', async (t) => {
   const hand = byHand();
   let wallMs = END_MS;
   const memory = createRangeMemory({ ...hand.clock, wallMs: () => wallMs });

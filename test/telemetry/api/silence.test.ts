@@ -1,4 +1,4 @@
-/** The sums that autoscalers read, while nodes are silent. */
+/** Tests of the sums that autoscalers read while some nodes are unresponsive. */
 import test from 'ava';
 import { createSilence, SILENT_MS_MAX } from '#src/telemetry/api/silence.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -6,7 +6,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 const QUEUE = [{ name: '__name__', type: '=', value: 'queue_length' }] as const;
 const away = [{ node: 'n3', why: 'it is silent' }];
 
-test('a silent node that had the series, or may have them, spoils the answer until its Pods run elsewhere', (t) => {
+test("a sum fails while an unresponsive node may hold its series, until that node's Pods can have moved", (t) => {
   const hand = byHand();
   const silence = createSilence(hand.clock);
   const look = (): void => silence.check(QUEUE, new Map([['n2', 1]]), away);
@@ -19,7 +19,7 @@ test('a silent node that had the series, or may have them, spoils the answer unt
   t.throws(look, undefined, 'it was back, and its time begins anew');
 });
 
-test('a node without such series, or without telemetry, is not missed', (t) => {
+test('a sum does not fail for an unresponsive node that has no such series or no telemetry', (t) => {
   const silence = createSilence(byHand().clock);
   silence.check(QUEUE, new Map([['n3', 0]]), []);
   t.notThrows(() => silence.check(QUEUE, new Map(), away));

@@ -1,4 +1,4 @@
-/** The credentials and certificates of a monitor's endpoint. */
+/** Tests of the credentials and certificates of a monitor's endpoint. */
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Client } from '#src/client/client.ts';
@@ -98,7 +98,8 @@ for (const [title, endpoint, want] of [
     "there is no Secret shop/login with the key 'k'",
   ],
 ] as const)
-  test(`an endpoint with ${title}`, async (t) => t.deepEqual(await accessOf(endpoint), want));
+  test(`scrape credentials are resolved for an endpoint with ${title}`, async (t) =>
+    t.deepEqual(await accessOf(endpoint), want));
 
 for (const [endpoint, message] of [
   [{ basicAuth: { username: user }, authorization: { credentials: user } }, /basicAuth and authorization exclude/],
@@ -121,7 +122,7 @@ for (const [endpoint, message] of [
 ] as const)
   test(`refused: ${JSON.stringify(endpoint)}`, (t) => t.throws(() => wantedAccess(endpoint, 'shop'), { message }));
 
-test('a Secret that cannot be decrypted costs its own target; one that cannot be read now is read again', async (t) => {
+test('an undecryptable Secret drops only its own scrape target, while a temporary read error fails the lookup for a retry', async (t) => {
   const wants = wantedAccess({ bearerTokenSecret: user }, 'shop');
   const targets = [{ pool: 'with', ...(wants && { wants }) }, { pool: 'without' }] as Found['targets'];
   const withError = (error: ApiError): ReturnType<typeof withAccess> =>

@@ -1,4 +1,4 @@
-/** What a node tells its process of the cluster. The API is real, the process is played. */
+/** Tests of the cluster state that a node sends to its telemetry process. The API is real; the process is a fake. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -66,7 +66,7 @@ async function lab() {
   return { ...plane, views, objects, process, follower, lead: (term: number | undefined) => handle(term), settings };
 }
 
-test('only the leader’s node is told of all objects, and then of what changes', async (t) => {
+test("only the leader's telemetry process receives all objects, followed by their changes", async (t) => {
   const c = await lab();
   const create = (name: string) =>
     c.run(
@@ -107,7 +107,7 @@ test('only the leader’s node is told of all objects, and then of what changes'
   t.true(c.objects.has('pods/default/b'), 'a process that starts again is told all');
 });
 
-test('objects that a busy process refuses are told later, as they are then', async (t) => {
+test('objects that a busy telemetry process rejects are sent again later in their current state', async (t) => {
   const c = await lab();
   const of = (name: string, color: string): KubeObject =>
     ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name, labels: { color } } }) as KubeObject;
@@ -132,7 +132,7 @@ test('objects that a busy process refuses are told later, as they are then', asy
   t.true(c.objects.has('namespaces/b'), 'nothing is forgotten');
 });
 
-test('settings reach the process with the values of Secrets; rules only that of the leader', async (t) => {
+test("telemetry settings reach the process with Secret values resolved, and rules reach only the leader's process", async (t) => {
   const c = await lab();
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'mail', namespace: 'kube-system' } };
   await c.run(c.admin.create<KubeObject>(core('secrets'), { ...secret, stringData: { key: 'geheim' } } as KubeObject));
@@ -197,7 +197,7 @@ alerts:
   const { settings, rules } = c.views.at(-1) ?? {};
   t.like(settings?.alerts?.[0], { password: 'geheim' });
   t.like(settings?.alerts?.[1], { webhook: 'http://10.96.7.7:8080/x' });
-  // Each ready Alertmanager is told; while none is, the Service.
+  // Alerts go to each ready Alertmanager endpoint, or to the Service while none is ready.
   t.deepEqual(settings?.alerts?.slice(2), [
     { alertmanager: 'http://10.1.0.8:9093/' },
     { alertmanager: 'http://10.1.0.9:9093/' },
@@ -225,7 +225,7 @@ async function definePodMonitors(c: Awaited<ReturnType<typeof lab>>): Promise<vo
   await c.pass(1000);
 }
 
-test('an agent is told of its own Pods, and where samples and lines are sent, but not who gets alerts', async (t) => {
+test("an agent receives its own Pods' scrape targets and the remote write and log settings, but no alert receivers", async (t) => {
   const c = await lab();
   const pod = (name: string, nodeName: string): KubeObject =>
     ({
@@ -293,7 +293,7 @@ test('an agent cannot get the credentials of a monitor by a mirror Pod that the 
   t.regex(await toldWith({ name: 'real' }, '10.0.0.6'), /the password/);
 });
 
-test('an endpoint with a field that is wrong is named by an Event of its monitor', async (t) => {
+test('an invalid monitor endpoint is reported in an Event on its monitor, without revealing passwords', async (t) => {
   const c = await lab();
   await definePodMonitors(c);
   const endpoints = [
@@ -322,7 +322,7 @@ test('an endpoint with a field that is wrong is named by an Event of its monitor
   t.false(JSON.stringify(found).includes('geheim'));
 });
 
-test('a monitor’s Secrets reach the process with its targets, and no others do', async (t) => {
+test("the telemetry process receives the Secrets of its targets' monitors, and no other Secrets", async (t) => {
   const c = await lab();
   await definePodMonitors(c);
   const place = { namespace: 'default' };
@@ -334,7 +334,7 @@ test('a monitor’s Secrets reach the process with its targets, and no others do
       c.admin.create(core('secrets'), { metadata: { name }, stringData: { token } } as unknown as KubeObject, place),
     );
   const pod = { metadata: { name: 'web' }, spec: { nodeName: 'n1', containers: [{ name: 'c', image: 'i' }] } };
-  // The control plane of this test gives it an address.
+  // The test's control plane assigns the Pod an IP address.
   await c.run(c.admin.create<KubeObject>(core('pods'), pod as KubeObject, place));
   const monitor = (name: string, secret: string, labels: Record<string, string>): Promise<unknown> =>
     c.run(
@@ -369,7 +369,7 @@ test('a monitor’s Secrets reach the process with its targets, and no others do
   t.false(JSON.stringify(view).includes('fremd'));
 });
 
-test('a mistake in new settings leaves those before it in force', async (t) => {
+test('invalid new telemetry settings leave the previous settings in force', async (t) => {
   const c = await lab();
   const object = await c.settings('remoteWrite: [{ url: "http://x" }]');
   await c.pass(11_000);
@@ -381,7 +381,7 @@ test('a mistake in new settings leaves those before it in force', async (t) => {
   t.like(c.views.at(-1), { rules: [], settings: { remoteWrite: [{ url: 'http://x' }] } });
 });
 
-test('settings in the object of the cluster count instead of the ConfigMap; a mistake there is an Event of the object', async (t) => {
+test('telemetry settings in the cluster Settings object override the ConfigMap, and errors in them are Events on that object', async (t) => {
   const c = await lab();
   for (const one of OBJECTS) await c.run(applyFirstObjects(c.admin, [one]));
   await c.settings('remoteWrite: [{ url: "http://old" }]');
@@ -405,7 +405,7 @@ test('settings in the object of the cluster count instead of the ConfigMap; a mi
   );
 });
 
-test('settings of logs alone are no mistake', async (t) => {
+test('a telemetry ConfigMap with only log settings is valid', async (t) => {
   const c = await lab();
   await c.settings('');
   c.lead(1);
@@ -422,7 +422,7 @@ for (const [text, want] of [
   ['alerts: [{ webhook: "https://x", headers: { a: { secret: none, key: k } } }]', /no Secret 'none' with the key 'k'/],
   ['a: [', /YAML/],
 ] as const)
-  test(`settings that do not count, with an Event: ${text}`, async (t) => {
+  test(`invalid telemetry settings are ignored and reported in an Event: ${text}`, async (t) => {
     const c = await lab();
     await c.settings(text);
     c.lead(1);
@@ -435,7 +435,7 @@ for (const [text, want] of [
     t.regex(items.map(({ message }) => message).join(), want);
   });
 
-test('a process that has room again is told all objects anew', async (t) => {
+test('a telemetry process that has capacity again receives all objects anew', async (t) => {
   const c = await lab();
   c.lead(1);
   await c.pass(3000);

@@ -1,4 +1,4 @@
-/** The targets of ScrapeConfigs and Probes, written as charts write them. */
+/** Tests of the scrape targets of ScrapeConfigs and Probes, written as charts write them. */
 import test from 'ava';
 import { parse } from 'yaml';
 import type { Found } from '#src/telemetry/cluster/found-targets.ts';
@@ -73,7 +73,7 @@ for (const [role, here, beyond] of [
   ['Node', [], ['http://192.0.2.1:10250/metrics']],
   ['Ingress', [], ['http://shop.example/metrics', 'http://shop.example/metrics', 'http://old.example/metrics']],
 ] as const)
-  test(`kubernetesSDConfigs with the role ${role}: Pods of this node, and the rest on one node`, async (t) => {
+  test(`kubernetesSDConfigs with the role ${role} gives each node its own Pods, and all other targets to one node`, async (t) => {
     const spec = `kubernetesSDConfigs: [{ role: ${role} }]`;
     t.deepEqual(urls(await find('scrapeConfigs', spec, false)), [...here]);
     t.deepEqual(urls(await find('scrapeConfigs', spec)), [...here, ...beyond]);
@@ -81,7 +81,7 @@ for (const [role, here, beyond] of [
     t.deepEqual(urls(await find('scrapeConfigs', elsewhere)), []);
   });
 
-test('static targets and those in files, with the labels of Prometheus', async (t) => {
+test("a ScrapeConfig's static and file targets get Prometheus' labels", async (t) => {
   const { targets, dropped } = await find(
     'scrapeConfigs',
     `
@@ -105,7 +105,7 @@ fileSDConfigs: [{ files: [/etc/prometheus/configmaps/list/*.yaml] }]
   t.like(targets[1], { labels: { instance: '192.0.2.3:1', team: 'a' } });
 });
 
-test('servers and names are asked by the process', async (t) => {
+test("a ScrapeConfig's HTTP and DNS discoveries are passed to the telemetry process with their credentials", async (t) => {
   const { discoveries } = await find(
     'scrapeConfigs',
     `
@@ -138,14 +138,14 @@ for (const [spec, want] of [
   ['metricRelabelings: [{ regex: "a" }]', /^metricRelabelings\[0\]\.targetLabel is missing; the action replace/],
   ['metricRelabelings: [{ action: HashMod, targetLabel: a }]', /^metricRelabelings\[0\]\.modulus is missing/],
 ] as const)
-  test(`a ScrapeConfig with a mistake: ${spec}`, async (t) => {
+  test(`an invalid ScrapeConfig yields no targets and reports why: ${spec}`, async (t) => {
     const { targets, dropped } = await find('scrapeConfigs', spec);
     t.deepEqual(targets, []);
     t.regex(dropped[0]?.why ?? '', want);
     t.is(dropped[0]?.mistake, 'endpoint');
   });
 
-test('a Probe asks its prober about static targets', async (t) => {
+test('a Probe with static targets scrapes its prober for each target', async (t) => {
   const { targets } = await find(
     'probes',
     `
@@ -173,7 +173,7 @@ targets:
   t.deepEqual(targets[0]?.labels, labels);
 });
 
-test('a Probe asks its prober about Ingresses', async (t) => {
+test('a Probe with an Ingress selector scrapes its prober for each Ingress URL, from one node only', async (t) => {
   const spec = 'prober: { url: "b:1" }\ntargets: { ingress: { selector: { matchLabels: { public: "yes" } } } }';
   const { targets } = await find('probes', spec);
   t.deepEqual(
@@ -189,6 +189,6 @@ for (const [spec, want] of [
   ['prober: { url: "http://b:1" }\ntargets: { ingress: {} }', /^prober.url is 'http:\/\/b:1'; it must be HOST:PORT/],
   ['prober: { url: "b:1" }', /^targets is empty; it needs staticConfig or ingress/],
 ] as const)
-  test(`a Probe with a mistake: ${spec}`, async (t) => {
+  test(`an invalid Probe is dropped with the reason: ${spec}`, async (t) => {
     t.regex((await find('probes', spec)).dropped[0]?.why ?? '', want);
   });

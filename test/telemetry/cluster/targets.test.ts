@@ -58,7 +58,7 @@ const find = (changes: Partial<Surroundings>): Found =>
   });
 const monitor = (spec: MonitorSpec): Monitor => ({ metadata: { name: 'm', namespace }, spec }) as unknown as Monitor;
 
-test('annotations choose port, path and scheme; without a port each declared one is asked', (t) => {
+test('prometheus.io annotations select port, path and scheme, and without a port every declared port is scraped', (t) => {
   t.deepEqual(find({}).targets, []);
   const all = find({ pods: [pod({ annotations: { 'prometheus.io/scrape': 'true' } })] }).targets;
   t.deepEqual(
@@ -86,7 +86,7 @@ test('annotations choose port, path and scheme; without a port each declared one
   t.deepEqual(find({ pods: [pod({ annotations: wrong })] }).targets, []);
 });
 
-test('a PodMonitor chooses Pods by label and port', (t) => {
+test('a PodMonitor selects Pods by label and port', (t) => {
   const found = find({
     podMonitors: [
       monitor({
@@ -108,7 +108,7 @@ test('a PodMonitor chooses Pods by label and port', (t) => {
   t.is(found.targets[0]?.limits.samplesMax, 7);
 });
 
-test('a ServiceMonitor chooses the Pods of this node behind a Service', (t) => {
+test("a ServiceMonitor selects this node's Pods behind a Service", (t) => {
   const found = find({
     services: [service],
     slices: () => [slice(['web-5d8f-x', 'web-5d8f-of-another-node'])],
@@ -134,7 +134,7 @@ test('a ServiceMonitor chooses the Pods of this node behind a Service', (t) => {
   });
 });
 
-test('targets of monitors have the labels of the operator, and no others', (t) => {
+test('monitor targets get exactly the labels that the Prometheus operator would give them', (t) => {
   const endpoint = { port: 'web' };
   const spec = {
     selector: {},
@@ -162,7 +162,7 @@ test('targets of monitors have the labels of the operator, and no others', (t) =
   );
 });
 
-test('Pods that are pending, sidecars and containers without ports are found as by Prometheus', (t) => {
+test('pending Pods, sidecars and containers without ports become targets as they do in Prometheus', (t) => {
   const containers = [{ name: 'c', ports: [{ name: 'http', containerPort: 80 }] }, { name: 'silent' }];
   const initContainers = [{ name: 'mesh', restartPolicy: 'Always', ports: [{ name: 'stats', containerPort: 15_020 }] }];
   const inPhase = (phase: string): Pod =>
@@ -186,7 +186,7 @@ test('Pods that are pending, sidecars and containers without ports are found as 
   t.deepEqual(urlsOf('Pending', { podMetricsEndpoints: [{ port: 'stats' }] }), ['mesh 10.1.0.5:15020']);
   t.deepEqual(urlsOf('Pending', { endpoints: [{ port: 'web' }] }), ['c 10.1.0.5:80']);
   t.deepEqual(urlsOf('Pending', { endpoints: [{ targetPort: 'stats' }] }), ['mesh 10.1.0.5:15020']);
-  // Without a port, those that only the containers declare are found, too.
+  // An endpoint without a port also finds the ports that only the containers declare.
   t.deepEqual(urlsOf('Running', { endpoints: [{}] }), ['c 10.1.0.5:80', ' 10.1.0.5:9000', 'mesh 10.1.0.5:15020']);
   const annotations = { 'prometheus.io/scrape': 'true' };
   const asking = { ...inPhase('Running'), metadata: { ...pod().metadata, annotations } };
@@ -196,7 +196,7 @@ test('Pods that are pending, sidecars and containers without ports are found as 
   );
 });
 
-test('relabelings may change labels, path and address; what does not count is told', (t) => {
+test("relabelings may change a target's labels, path and address, and a dropped target is reported with the reason", (t) => {
   const relabeled = (relabelings: object[]): Found =>
     find({ podMonitors: [monitor({ selector: {}, podMetricsEndpoints: [{ port: 'http', relabelings }] })] });
   const kept = relabeled([
@@ -217,7 +217,7 @@ test('relabelings may change labels, path and address; what does not count is to
   t.regex(asking.dropped[0]?.why ?? '', /proxyUrl must be an address/);
 });
 
-test('a monitor of metrics that Kontiki has already is told to count twice, and scraped', (t) => {
+test('a monitor of metrics that Kontiki already collects is scraped, with a warning about double counting', (t) => {
   const relabelings = [{ targetLabel: 'job', replacement: 'node-exporter' }];
   const { targets, dropped } = find({
     podMonitors: [monitor({ selector: {}, podMetricsEndpoints: [{ port: 'http', relabelings }, { port: 'admin' }] })],
@@ -229,7 +229,7 @@ test('a monitor of metrics that Kontiki has already is told to count twice, and 
   );
 });
 
-test('a Service without Pods has its addresses asked by one node; what Kontiki tells by itself is not asked', (t) => {
+test('the endpoints of a Service without Pods are scraped by one node, except those whose metrics Kontiki already collects', (t) => {
   const etcd = { metadata: { name: 'etcd', namespace, labels: { app: 'etcd' } } } as unknown as Service;
   const api = { metadata: { name: 'kubernetes', namespace: 'default', labels: { app: 'etcd' } } } as unknown as Service;
   const ends = (port: number): EndpointSlice =>

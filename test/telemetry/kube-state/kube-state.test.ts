@@ -40,7 +40,7 @@ const pod = (phase: string, waiting?: string) =>
     },
   }) as unknown as KubeObject;
 
-test('a Pod: its place, owner, phase, requests and containers; what is no longer true ends', (t) => {
+test("KubeState reports a Pod's node, owner, phase, requests and containers, and marks outdated series as stale", (t) => {
   const state = new KubeState({ job: 'kube-state-metrics' });
   state.take({ resource: 'pods', key: 'shop/web-1', object: pod('Running') });
   const first = told(state);
@@ -193,7 +193,7 @@ const rows: [string, object, Record<string, number>][] = [
 ];
 
 for (const [resource, object, want] of rows)
-  test(`${resource} have the names of kube-state-metrics`, (t) => {
+  test(`KubeState reports ${resource} under the metric names of kube-state-metrics`, (t) => {
     const state = new KubeState({ job: 'kube-state-metrics' });
     state.take({ resource, key: 'x', object: object as KubeObject });
     const found = told(state);
@@ -222,7 +222,7 @@ const containerStatuses = [
   { ...one, name: 'd', state: { waiting: { reason: 'CrashLoopBackOff' } } },
 ]);
 const backend = { service: { name: 's', port: { number: 80 } } };
-/** With every field from which a series is made. */
+/** An object of each resource with every field that produces a series. */
 const FULL: Record<string, object> = {
   configmaps: {},
   cronjobs: { status: { lastScheduleTime: made, lastSuccessfulTime: made } },
@@ -270,7 +270,7 @@ const FULL: Record<string, object> = {
   storageclasses: { provisioner: 'p' },
 };
 
-test('types and help of all series are told before there is an object, and of no others', (t) => {
+test('KubeState registers type and help for exactly the series that it can produce, before any object exists', (t) => {
   const explained = new Map<string, { type?: string; help?: string }>();
   const state = new KubeState({ job: 'kube-state-metrics' }, (name, about) => explained.set(name, about));
   t.deepEqual(explained.get('kube_pod_info'), { type: 'gauge', help: 'Facts about a Pod, as labels' });
@@ -281,7 +281,7 @@ test('types and help of all series are told before there is an object, and of no
   t.deepEqual([...explained.keys()].toSorted(), [...names].toSorted());
 });
 
-test('beyond its limit it keeps Nodes and failing Pods, names what it leaves out, and notices when there is room again', (t) => {
+test('above its series limit, KubeState keeps Nodes and failing Pods, reports what it omits, and recovers when there is space', (t) => {
   const state = new KubeState({}, undefined, 100);
   const take = (name: string, object?: KubeObject): void =>
     state.take({ resource: 'pods', key: name, ...(object && { object: { ...object, metadata: { name } } }) });

@@ -1,4 +1,4 @@
-/** A port that the settings ask for, with a server that this test opens by hand. */
+/** Tests of the listener for a port that the settings request, with a fake server that the test opens manually. */
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { createListener, RETRY_MS } from '#src/telemetry/logs/listener.ts';
@@ -32,7 +32,7 @@ function lab() {
   return { asked, listener, log, move, open };
 }
 
-test('a busy port is tried again until it is free, and the log tells it once', async (t) => {
+test('the listener retries a busy port until it is free, and logs the failure once', async (t) => {
   const { asked, listener, log, move, open } = lab();
   listener.use({ port: 1 });
   await asked[0]?.fail();
@@ -49,7 +49,7 @@ test('a busy port is tried again until it is free, and the log tells it once', a
   t.is(asked.length, 3);
 });
 
-test('quick changes leave only the last port open', async (t) => {
+test('after quick settings changes, the listener has only the last port open', async (t) => {
   const { asked, listener, open } = lab();
   for (const port of [1, 2, 3]) listener.use({ port });
   t.is(asked.length, 1, 'one port is opened at a time');
@@ -65,7 +65,7 @@ test('quick changes leave only the last port open', async (t) => {
   t.deepEqual([...open], []);
 });
 
-test('settings that are taken back end the attempts', async (t) => {
+test('the listener stops retrying when its port is removed from the settings', async (t) => {
   const { asked, listener, move } = lab();
   listener.use({ port: 1 });
   await asked[0]?.fail();

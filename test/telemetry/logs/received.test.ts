@@ -1,4 +1,4 @@
-/** Events from senders that know no limits become lines like all others. */
+/** Tests that events from senders that respect no limits are stored as ordinary log lines. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { steadyAt } from '#test/support/clock-reading.ts';
 const NOW_MS = Date.UTC(2026, 0, 1);
 const LIMITS = { bytesMax: 1 << 30, ageMsMax: 86_400_000 };
 
-test('events with impossible times and endless texts are kept, and keep out none that follow', async (t) => {
+test('received events with impossible times or huge texts are stored, and do not block later events', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-received-'));
   const history = openHistory({ directory, limits: LIMITS, now: () => steadyAt(NOW_MS), log: memoryLog() });
   t.teardown(() => {
@@ -23,11 +23,11 @@ test('events with impossible times and endless texts are kept, and keep out none
   const pod = { uid: 'u1', namespace: 'shop', name: 'web-1', labels: {}, ips: [], restarts: [] };
   const keep = (events: ReceivedEvent[]): void =>
     keepReceived(history, events, { protocol: 'otlp', pod, leaveOut: '', nowMs: NOW_MS });
-  // Milliseconds and nanoseconds in place of seconds, and worse.
+  // Timestamps in the wrong unit, such as milliseconds or nanoseconds in place of seconds, and invalid ones.
   const times = [NOW_MS - 5, NOW_MS * 1000, NOW_MS * 1e6, -7, Number.NaN, Infinity];
   for (const atMs of times) keep([{ tag: 'shop', atMs, record: { message: 'strange' } }]);
   keep([{ tag: 'shop', atMs: 0, record: { message: 'x'.repeat(LINE_CHARS_MAX + 7) } }]);
-  // So many that the lines before are read again for a block.
+  // Add enough lines that the earlier ones are read again to build a block.
   keep(Array.from({ length: 600 }, () => ({ tag: 'shop', atMs: NOW_MS, record: { message: 'usual' } })));
   const find = async (search: string) =>
     (
@@ -48,7 +48,7 @@ test('events with impossible times and endless texts are kept, and keep out none
   t.is(long?.text.slice(LINE_CHARS_MAX), ' … (7 more bytes were left out)');
 });
 
-test('events that a sender repeats while the disk is full do not fill the memory', (t) => {
+test('events that a sender retries while the disk is full do not accumulate in memory', (t) => {
   let waiting = 0;
   const full = {
     sourceOf: () => ({}),

@@ -1,4 +1,7 @@
-/** Alerts on their way through a real Alertmanager (Debian: prometheus-alertmanager), which tells a webhook of this test. */
+/**
+ * Tests of alerts sent through a real Alertmanager (Debian: prometheus-alertmanager), which notifies a webhook of this
+ * test.
+ */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -31,7 +34,7 @@ async function freePort(): Promise<string> {
   return address;
 }
 
-/** Starts an Alertmanager whose messages go to `webhook`. Without `cluster`, it is alone. */
+/** Starts an Alertmanager that notifies `webhook`. Without `cluster`, it runs standalone. */
 async function startAlertmanager(
   t: ExecutionContext,
   webhook: string,
@@ -58,13 +61,13 @@ async function startAlertmanager(
     rmSync(directory, { recursive: true, force: true });
   });
   for (const deadline = performance.now() + START_MS_MAX; performance.now() < deadline; await sleep(50)) {
-    const ready = await fetch(`http://${address}/-/ready`).catch(() => undefined); // It does not listen yet.
+    const ready = await fetch(`http://${address}/-/ready`).catch(() => undefined); // The fetch fails while Alertmanager is not listening yet.
     if (ready?.status === 200) return `http://${address}`;
   }
   throw new Error('Alertmanager did not start');
 }
 
-/** A webhook that keeps what it is told. */
+/** Starts a webhook that records the notifications it receives. */
 async function startWebhook(t: ExecutionContext): Promise<{ url: string; told: Told[]; next: () => Promise<Told> }> {
   const told: Told[] = [];
   let read = 0;
@@ -102,7 +105,7 @@ const firing = (nowMs: number): Alert => ({
   firedAtMs: nowMs - 5000,
 });
 
-needs(PROGRAM, isThere)('an Alertmanager passes on what fires and what has ended', async (t) => {
+needs(PROGRAM, isThere)('a real Alertmanager forwards firing and resolved alerts to its webhook', async (t) => {
   const webhook = await startWebhook(t);
   const url = await startAlertmanager(t, webhook.url);
   const clock = createClock();
@@ -123,43 +126,49 @@ needs(PROGRAM, isThere)('an Alertmanager passes on what fires and what has ended
   t.deepEqual(log.lines, []);
 });
 
-/** A minute of the product, so that an Alertmanager that is not told takes an alert as ended after two seconds. */
+/**
+ * The resend interval, in place of the product's minute. An Alertmanager that gets no resend then treats an alert as
+ * resolved after two seconds.
+ */
 const RESEND_MS = 500;
 const LONG_MS = 8000;
 
-needs(PROGRAM, isThere)('a cluster of three Alertmanagers tells no end of an alert that goes on', async (t) => {
-  const webhook = await startWebhook(t);
-  const peers = await Promise.all([0, 1, 2].map(() => freePort()));
-  const others = ['--cluster.peer-timeout=300ms', '--cluster.gossip-interval=50ms', '--cluster.settle-timeout=2s'];
-  const urls = await Promise.all(
-    peers.map((own) =>
-      startAlertmanager(t, webhook.url, [
-        ...[`--cluster.listen-address=${own}`, `--cluster.advertise-address=${own}`, ...others],
-        ...peers.filter((peer) => peer !== own).map((peer) => `--cluster.peer=${peer}`),
-      ]),
-    ),
-  );
-  const clock = createClock();
-  const notifier = createNotifier({ clock, log: memoryLog(), resendMs: RESEND_MS });
-  t.teardown(() => notifier.stop());
-  notifier.use(
-    urls.map((alertmanager) => ({ alertmanager })),
-    {},
-  );
-  const alert = firing(clock.wallMs());
-  notifier.look([alert]);
-  t.is((await webhook.next()).status, 'firing');
-  const untilMs = clock.monotonicMs() + LONG_MS;
-  while (clock.monotonicMs() < untilMs) {
-    for (const url of urls) {
-      const known = (await (await fetch(`${url}/api/v2/alerts`)).json()) as unknown[];
-      if (clock.monotonicMs() > untilMs - LONG_MS / 2) t.is(known.length, 1, `${url} knows the alert`);
+needs(PROGRAM, isThere)(
+  'a cluster of three Alertmanagers never reports a still firing alert as resolved',
+  async (t) => {
+    const webhook = await startWebhook(t);
+    const peers = await Promise.all([0, 1, 2].map(() => freePort()));
+    const others = ['--cluster.peer-timeout=300ms', '--cluster.gossip-interval=50ms', '--cluster.settle-timeout=2s'];
+    const urls = await Promise.all(
+      peers.map((own) =>
+        startAlertmanager(t, webhook.url, [
+          ...[`--cluster.listen-address=${own}`, `--cluster.advertise-address=${own}`, ...others],
+          ...peers.filter((peer) => peer !== own).map((peer) => `--cluster.peer=${peer}`),
+        ]),
+      ),
+    );
+    const clock = createClock();
+    const notifier = createNotifier({ clock, log: memoryLog(), resendMs: RESEND_MS });
+    t.teardown(() => notifier.stop());
+    notifier.use(
+      urls.map((alertmanager) => ({ alertmanager })),
+      {},
+    );
+    const alert = firing(clock.wallMs());
+    notifier.look([alert]);
+    t.is((await webhook.next()).status, 'firing');
+    const untilMs = clock.monotonicMs() + LONG_MS;
+    while (clock.monotonicMs() < untilMs) {
+      for (const url of urls) {
+        const known = (await (await fetch(`${url}/api/v2/alerts`)).json()) as unknown[];
+        if (clock.monotonicMs() > untilMs - LONG_MS / 2) t.is(known.length, 1, `${url} knows the alert`);
+      }
+      await sleep(RESEND_MS);
     }
-    await sleep(RESEND_MS);
-  }
-  t.deepEqual([...new Set(webhook.told.map(({ status }) => status))], ['firing']);
-  notifier.look([{ ...alert, state: 'resolved', resolvedAtMs: clock.wallMs() }]);
-  let last = await webhook.next();
-  while (last.status === 'firing') last = await webhook.next();
-  t.is(last.status, 'resolved');
-});
+    t.deepEqual([...new Set(webhook.told.map(({ status }) => status))], ['firing']);
+    notifier.look([{ ...alert, state: 'resolved', resolvedAtMs: clock.wallMs() }]);
+    let last = await webhook.next();
+    while (last.status === 'firing') last = await webhook.next();
+    t.is(last.status, 'resolved');
+  },
+);

@@ -1,4 +1,4 @@
-/** Receivers are servers in this process; the clock is moved by hand. */
+/** Tests of alert notifications. The receivers are servers in this process, and the clock is advanced manually. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -74,7 +74,7 @@ const settled = (log: ReturnType<typeof memoryLog>, count: number) =>
     look();
   });
 
-test('a webhook is told once of what fires, again when it failed, and of the end', async (t) => {
+test('a webhook is notified once when an alert fires, again after a failed delivery, and when the alert resolves', async (t) => {
   const server = await webServer(t);
   const { hand, log, notifier } = lab(t, [{ webhook: `${server.url}/hook`, match: { severity: 'page' } }]);
   notifier.look([alert('firing', { labels: { alertname: 'Other', severity: 'low' } })]);
@@ -98,7 +98,7 @@ test('a webhook is told once of what fires, again when it failed, and of the end
   t.like((await server.next()).body, { status: 'resolved' });
 });
 
-test('while a receiver is slow, it is not told a second time', async (t) => {
+test('a slow alert receiver gets no second notification while the first is in flight', async (t) => {
   const hand = byHand();
   const log = memoryLog();
   const answers: PromiseWithResolvers<void>[] = [];
@@ -121,7 +121,7 @@ test('while a receiver is slow, it is not told a second time', async (t) => {
   t.is(answers.length, 2, 'one repetition');
 });
 
-test('what an earlier evaluator has told of is not told again', async (t) => {
+test('an alert that an earlier evaluator has already notified is not notified again', async (t) => {
   const server = await webServer(t);
   const { hand, notifier, log } = lab(t, [{ webhook: server.url }]);
   notifier.look([alert('firing', { wasFiring: true })]);
@@ -133,7 +133,7 @@ test('what an earlier evaluator has told of is not told again', async (t) => {
   t.is(server.count(), 1);
 });
 
-test('the end of an alert that an earlier evaluator told of is told once', async (t) => {
+test('the resolution of an alert that an earlier evaluator notified is sent once', async (t) => {
   const server = await webServer(t);
   const { hand, notifier } = lab(t, [{ webhook: server.url }]);
   const ended = [alert('resolved', { wasFiring: true })];
@@ -147,7 +147,7 @@ test('the end of an alert that an earlier evaluator told of is told once', async
   t.is(server.count(), 1);
 });
 
-test('an Alertmanager is told every minute, also between evaluations, and at once when there is news', async (t) => {
+test('alerts are sent to an Alertmanager every minute, even between evaluations, and at once when they change', async (t) => {
   const server = await webServer(t);
   const { hand, notifier } = lab(t, [{ alertmanager: `${server.url}/am/` }]);
   const answered = async (sent: number): Promise<void> => {
@@ -190,7 +190,7 @@ test('an Alertmanager is told every minute, also between evaluations, and at onc
   t.like(notifier.states()[0], { waiting: 0, isFailing: false });
 });
 
-test('people are told by mail', async (t) => {
+test('an alert is mailed to all recipients, and its labels cannot inject mail headers', async (t) => {
   const { port, mail } = await mailServer(t);
   const to = ['ops@example.org', 'night@example.org'];
   const { hand, notifier } = lab(t, [{ mail: to, from: 'kontiki@example.org', server: `smtp://127.0.0.1:${port}` }]);

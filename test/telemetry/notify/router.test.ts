@@ -1,4 +1,7 @@
-/** AlertmanagerConfigs, from the object to the receivers. These are servers in this process; the clock is moved by hand. */
+/**
+ * Tests of AlertmanagerConfigs, from the object to the receivers. The receivers are servers in this process, and the
+ * clock is advanced manually.
+ */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -73,7 +76,7 @@ async function lab(t: ExecutionContext, spec: string, options: { isGuarded?: boo
     log,
     got,
     router,
-    /** Moves the clock until a message has been sent, and returns those that came. */
+    /** Advances the clock until a notification has been sent, and returns the notifications received. */
     async after(ms: number) {
       got.length = 0;
       const sent = new Promise<void>((resolve) => (wake = resolve));
@@ -84,7 +87,7 @@ async function lab(t: ExecutionContext, spec: string, options: { isGuarded?: boo
   };
 }
 
-test('alerts of the namespace go along the routes, in groups, and are told again when they end', async (t) => {
+test("a namespace's alerts are routed and grouped by its AlertmanagerConfig, and notified again when they resolve", async (t) => {
   const c = await lab(
     t,
     `
@@ -117,7 +120,7 @@ receivers:
   t.like((await c.after(MINUTE))[0], { path: '/all', status: 'resolved' });
 });
 
-test('an alert that another one makes superfluous is not told; nor is one at times that are muted', async (t) => {
+test('an inhibited alert is not notified, nor is any alert during a mute time interval', async (t) => {
   const c = await lab(
     t,
     `
@@ -140,7 +143,7 @@ muteTimeIntervals: [{ name: night, timeIntervals: [{ times: [{ startTime: '00:00
   );
 });
 
-test('Slack and PagerDuty get their forms, with texts of Alertmanager', async (t) => {
+test("Slack and PagerDuty receivers get their payload formats, with Alertmanager's default texts", async (t) => {
   const c = await lab(
     t,
     `
@@ -173,7 +176,7 @@ receivers: [{ name: all, pagerdutyConfigs: [{ url: HOOK/v2, routingKey: { name: 
   t.like(d.got[0]?.body['payload'], { severity: 'warning', summary: '[1 firing] A' });
 });
 
-test('people are told by mail, with texts of their own', async (t) => {
+test("an AlertmanagerConfig's email receiver sends mail with its own templates", async (t) => {
   const { port, mail } = await mailServer(t);
   const { hand, router } = await lab(
     t,
@@ -192,7 +195,7 @@ receivers:
     t.regex(text, part);
 });
 
-test('an AlertmanagerConfig hears of its namespace, and one of kube-system of all', async (t) => {
+test('an AlertmanagerConfig gets the alerts of its namespace, and one in kube-system gets all alerts', async (t) => {
   const spec = 'route: { receiver: a }\nreceivers: [{ name: a }]';
   const scopes = await Promise.all(['shop', 'kube-system'].map((namespace) => read(spec, {}, namespace)));
   t.deepEqual(
@@ -201,7 +204,7 @@ test('an AlertmanagerConfig hears of its namespace, and one of kube-system of al
   );
 });
 
-test('a receiver at the node itself is refused', async (t) => {
+test('an AlertmanagerConfig receiver that points to the node itself is rejected', async (t) => {
   const c = await lab(
     t,
     'route: { receiver: a, groupWait: 1s }\nreceivers: [{ name: a, webhookConfigs: [{ url: HOOK }] }]',
@@ -245,7 +248,7 @@ for (const [spec, want] of [
     /^the time interval 'n': weekdays has 'mon'; it must be such as monday:friday/,
   ],
 ] as const)
-  test(`an AlertmanagerConfig with a mistake: ${spec}`, async (t) => {
+  test(`an invalid AlertmanagerConfig is reported with the reason: ${spec}`, async (t) => {
     t.regex((await read(spec)).mistakes[0]?.why ?? '', want);
   });
 
@@ -261,7 +264,7 @@ for (const [given, iso, want] of [
     t.is(isWithin([timeSpanOf(given)], Date.parse(iso)), want);
   });
 
-test('a message that was sent while the clock was ahead holds back neither the next one nor its repetition', async (t) => {
+test('a notification sent while the clock was ahead delays neither the next notification nor its repetition', async (t) => {
   const c = await lab(
     t,
     `

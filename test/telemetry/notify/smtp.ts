@@ -1,4 +1,4 @@
-/** A mail server that takes one mail, without TLS. */
+/** Starts a mail server that accepts one mail, without TLS. */
 import { createServer, type AddressInfo } from 'node:net';
 import type { ExecutionContext } from 'ava';
 

@@ -1,4 +1,7 @@
-/** Metrics of OpenTelemetry as protobuf and JSON, over HTTP and gRPC, and the series that become of them. */
+/**
+ * Tests of OpenTelemetry metrics as protobuf and JSON, over HTTP and gRPC, and of the series that they are converted
+ * to.
+ */
 import { connect } from 'node:http2';
 import { gzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
@@ -18,7 +21,7 @@ const bits = (value: number): bigint => new BigUint64Array(new Float64Array([val
 const pair = (to: ProtobufWriter, field: number, key: string, value: string): ProtobufWriter =>
   to.message(field, (one) => one.text(1, key).message(2, (any) => any.text(1, value)));
 
-/** A counter, a gauge and a histogram, as exporters write them. */
+/** A request body with a counter, a gauge and a histogram, as exporters write them. */
 const BODY = new ProtobufWriter()
   .message(1, (all) =>
     all
@@ -112,7 +115,7 @@ for (const [form, metrics] of [
   ['protobuf', () => metricsOfProtobuf(BODY)],
   ['JSON', () => metricsOfJson(JSON.stringify(JSON_BODY))],
 ] as const)
-  test(`metrics in ${form} become series with the names of Prometheus, and the labels of their Pod`, (t) => {
+  test(`OTLP metrics in ${form} become series with Prometheus names and the labels of their Pod`, (t) => {
     const { series, rejected } = seriesOf(metrics(), { pod: POD, nowMs: NOW });
     const own = { job: 'eu/shop', namespace: 'shop', pod: 'web-1' };
     const found = series.map(({ labels, samples }) => [labels, samples[0]?.value]);
@@ -130,7 +133,7 @@ for (const [form, metrics] of [
     t.is(rejected.points, 0);
   });
 
-test('gaps end a series; values since the last request are told to be lost; no attribute hides the Pod', (t) => {
+test("an OTLP gap ends a series, delta points are reported as rejected, and attributes cannot override the Pod's labels", (t) => {
   const metrics = (metric: object) =>
     seriesOf(metricsOfJson(JSON.stringify({ resourceMetrics: [{ scopeMetrics: [{ metrics: [metric] }] }] })), {
       pod: POD,
@@ -156,7 +159,8 @@ for (const [name, unit, kind, isMonotonic, want] of [
   ['2xx', '', 'gauge', false, '_2xx'],
   ['active', '{connection}', 'sum', false, 'active'],
 ] as const)
-  test(`${name} in '${unit}' is ${want}`, (t) => t.is(metricName({ name, unit, kind, isMonotonic }), want));
+  test(`the OTLP metric ${name} with the unit '${unit}' is named ${want}`, (t) =>
+    t.is(metricName({ name, unit, kind, isMonotonic }), want));
 
 async function grpc(t: ExecutionContext, signal: Signal, body: Uint8Array, headers: Record<string, string> = {}) {
   const server = await createGrpcServer({
@@ -182,7 +186,7 @@ async function grpc(t: ExecutionContext, signal: Signal, body: Uint8Array, heade
   return { answer: Buffer.concat(chunks), status: (await trailers)['grpc-status'] };
 }
 
-test('an exporter over gRPC is answered as it expects', async (t) => {
+test('an OTLP exporter over gRPC gets the right status for valid, malformed, oversized and unstorable requests', async (t) => {
   const signal: Signal = (body) => {
     const found = metricsOfProtobuf(body);
     return () => (found.length === 1 ? undefined : { points: 1, message: 'lost' });

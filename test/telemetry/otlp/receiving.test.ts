@@ -1,4 +1,7 @@
-/** An exporter sends to the telemetry process of its node, and its entries are found beside the lines of Pods. */
+/**
+ * Tests that an exporter can send to its node's telemetry process, and that its records are found alongside Pod log
+ * lines.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
@@ -31,14 +34,14 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-test('log records of OpenTelemetry are found by a search; lines that are left out are not kept', async (t) => {
+test('OTLP log records are found by a log search, except for lines that are configured to be left out', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-otlp-'));
   const hand = byHand();
   const port = await freePort();
   const listening = Promise.withResolvers<void>();
   const ended = Promise.withResolvers<void>();
   const answers = new Map<number, PromiseWithResolvers<unknown>>();
-  /** The node's answers to its process. */
+  /** The fake node's responses to its telemetry process. */
   const known: Record<string, unknown> = {
     'logs.settings': { text: `receive: { otlp: { port: ${port}, grpcPort: ${await freePort()} } }`, secrets: {} },
     'logs.sender': POD,

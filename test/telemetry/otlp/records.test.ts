@@ -6,7 +6,7 @@ import { ProtobufWriter } from '#src/base/protobuf.ts';
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const SPAN = '00f067aa0ba902b7';
 
-test('a request with log records says the same as protobuf and as JSON', (t) => {
+test('an OTLP log request gives the same records as protobuf and as JSON', (t) => {
   const json = {
     resourceLogs: [
       {
@@ -77,4 +77,5 @@ test('a request with log records says the same as protobuf and as JSON', (t) => 
 });
 
 for (const nanos of ['1700000000000001000', '9'.repeat(40), -1])
-  test(`${nanos} nanoseconds are a date`, (t) => t.notThrows(() => new Date(microsOf(nanos) / 1000).toISOString()));
+  test(`the OTLP timestamp ${nanos} converts to a valid date`, (t) =>
+    t.notThrows(() => new Date(microsOf(nanos) / 1000).toISOString()));

@@ -1,4 +1,4 @@
-/** What exporters are told: they repeat a request after a 503, but not after a 400 or 413. */
+/** Tests of the statuses that OTLP exporters get. Exporters retry a request after a 503, but not after a 400 or 413. */
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import { createOtlpServer } from '#src/telemetry/otlp/server.ts';
@@ -20,7 +20,7 @@ for (const [title, body, encoding, want] of [
   ['no JSON', 'nonsense', 'identity', 400],
   ['values in values without an end', nested(1000), 'identity', 400],
 ] as const)
-  test(`an exporter sends ${title}: ${want}`, async (t) => {
+  test(`an OTLP exporter that sends ${title} gets status ${want}`, async (t) => {
     const server = await createOtlpServer({
       port: 0,
       host: '127.0.0.1',

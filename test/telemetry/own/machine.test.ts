@@ -10,7 +10,7 @@ function told(texts: Texts): Record<string, number> {
   return found;
 }
 
-test("the kernel's texts under the names of node-exporter", (t) => {
+test("the kernel's /proc files are converted to series with node-exporter's names", (t) => {
   const found = told({
     '/proc/stat':
       'cpu  10 0 0 0\ncpu0 150 0 20 3000 5 0 1 2 0 0\nintr 77 1 2\nctxt 9\nbtime 1700000000\nprocesses 12\n',
@@ -53,7 +53,7 @@ test("the kernel's texts under the names of node-exporter", (t) => {
   t.deepEqual(told({}), {}, 'a machine that tells nothing');
 });
 
-test('this machine has processors, memory and a file system', async (t) => {
+test("this machine's real CPU, memory and file system metrics are read", async (t) => {
   const found = told(readMachine());
   t.true((found['node_memory_MemTotal_bytes{}'] ?? 0) > 0);
   t.true((found['node_cpu_seconds_total{0,user}'] ?? 0) > 0);

@@ -1,4 +1,4 @@
-/** The part of the telemetry process that keeps metrics, with what its node tells it. */
+/** Tests of the telemetry process's metrics subsystem, with the messages that its node sends. */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,21 +27,21 @@ function lab(t: ExecutionContext) {
   return { directory, log, open };
 }
 
-test('samples that wait for a store stay until right settings no longer name it', (t) => {
+test('queued remote write samples are kept until valid settings no longer name their receiver', (t) => {
   const { directory, open } = lab(t);
   const queue = join(directory, 'remote-write', '0123456789abcdef');
   mkdirSync(queue, { recursive: true });
   writeFileSync(join(queue, '000000000001.snappy'), 'samples');
   const part = open();
   t.teardown(() => part.close());
-  // The node does not know right settings yet.
+  // The node has no valid settings yet.
   part.questions['metrics.use']?.({ targets: [], dropped: [] });
   t.true(existsSync(queue));
   part.questions['metrics.use']?.({ targets: [], dropped: [], settings: {} });
   t.false(existsSync(queue));
 });
 
-test('the secrets of targets are neither shown, nor logged, nor stored', async (t) => {
+test('the credentials of scrape targets are never shown, logged or stored', async (t) => {
   const { directory, log, open } = lab(t);
   const part = open();
   const target: ScrapeTarget = {
@@ -67,7 +67,7 @@ test('the secrets of targets are neither shown, nor logged, nor stored', async (
   for (const text of [shown, JSON.stringify(log.lines), ...stored]) t.false(text.includes('geheim'));
 });
 
-test('receivers and gaps have series, and an alert of a receiver that fails has a name without secrets', async (t) => {
+test("receivers and log gaps have their own series, and a receiver's label contains no secret", async (t) => {
   const { open } = lab(t);
   const run = { namespace: 'shop', pod: 'web', podUid: 'u', container: 'c', attempt: 0 };
   const waiting = { what: 'logs', receiver: 'loki.example:3100', waiting: 7, sent: 5, dropped: 1, isFailing: true };

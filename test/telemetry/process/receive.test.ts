@@ -29,7 +29,7 @@ function lab() {
   };
 }
 
-test('samples are kept at their times, the oldest first, and the end of a series is known', (t) => {
+test('remote write stores samples at their timestamps, oldest first, and keeps stale markers', (t) => {
   const { got, send } = lab();
   const labels = { __name__: 'up', job: 'ä' };
   const at = (timeMs: number, value: number) => ({ timeMs, value });
@@ -62,7 +62,7 @@ for (const [what, series, want] of [
   ['samples that are too old', one({ __name__: 'x' }, 2, NOW_MS - DAY_MS), /older than the history, which keeps 24 h/],
   ['one series too many', one({ __name__: 'full' }), /full: one series too many/],
 ] as const)
-  test(`a series with ${what} costs no other, and is told`, (t) => {
+  test(`a remote write series with ${what} is rejected with a message, and the other series are stored`, (t) => {
     const { got, send } = lab();
     const others = one({ __name__: 'auch.gut', 'http.method': 'GET', größe: 'x' });
     const receipt = send([...one({ __name__: 'good' }), ...series, ...others]);
@@ -75,7 +75,7 @@ for (const [what, series, want] of [
     );
   });
 
-test('a request with too many samples is refused whole', (t) => {
+test('a remote write request with too many samples is rejected entirely with 413', (t) => {
   const { got, send } = lab();
   const receipt = send([...one({ __name__: 'good' }), ...one({ __name__: 'x' }, 50_000)]);
   t.is(receipt.status, 413);
@@ -83,7 +83,7 @@ test('a request with too many samples is refused whole', (t) => {
   t.deepEqual(got, []);
 });
 
-test('of another protocol, only the series with a mistake are left out', (t) => {
+test('for samples from another protocol, only the invalid series are dropped', (t) => {
   const { got, keep } = lab();
   const names: Record<string, string>[] = [{ __name__: 'good' }, { __name__: 'bad', a: 'b'.repeat(5000) }];
   const series = names.map((labels) => ({ labels, samples: [{ timeMs: NOW_MS, value: 1 }] }));
@@ -94,7 +94,7 @@ test('of another protocol, only the series with a mistake are left out', (t) => 
   t.is(got.length, 1);
 });
 
-test('a label that occurs twice, bytes that are no UTF-8, and native histograms are told', (t) => {
+test('remote write reports duplicate labels, invalid UTF-8 and native histograms', (t) => {
   const { got, receive } = lab();
   const field = (number: number, bytes: Uint8Array | number[]): number[] => [number * 8 + 2, bytes.length, ...bytes];
   const text = (number: number, value: string): number[] => field(number, Buffer.from(value, 'latin1'));
@@ -117,7 +117,7 @@ function varint(value: number): number[] {
   return value < 128 ? [value] : [(value % 128) + 128, ...varint(Math.floor(value / 128))];
 }
 
-test('bytes that are no request', (t) => {
+test('remote write rejects a body that is not Snappy-compressed protobuf or is too large', (t) => {
   const { receive } = lab();
   t.regex(receive(Buffer.from('{"a":1}')).message, /must be compressed with Snappy/);
   t.is(receive(Uint8Array.of(255, 255, 255, 255, 127)).status, 413);

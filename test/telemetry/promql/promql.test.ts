@@ -1,4 +1,7 @@
-/** What the comparison with Prometheus 2 cannot show: the rules of Prometheus 3, stale markers, limits, and messages. */
+/**
+ * Tests of what the comparison with Prometheus 2 cannot cover: the rules of Prometheus 3, stale markers, limits, and
+ * error messages.
+ */
 import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import {
@@ -19,14 +22,14 @@ function ask(series: readonly Series[], text: string, time: QueryTime = { timeMs
   return evaluate(text, time, memorySource(series), limits);
 }
 
-/** The values of an instant query. */
+/** Returns the values of an instant query. */
 async function valuesOf(series: readonly Series[], text: string, time?: QueryTime): Promise<string[]> {
   const answer = await ask(series, text, time);
   if (answer.resultType === 'scalar') return [answer.result[1]];
   return answer.resultType === 'vector' ? answer.result.map(({ value }) => value[1]) : [];
 }
 
-/** `5:100 20:110`: seconds and value. */
+/** Builds a series from text such as `5:100 20:110`, where each pair is seconds and value. */
 function samples(text: string, labels: Labels = { __name__: 'x' }): Series {
   const pairs = text.split(' ').map((pair) => pair.split(':').map(Number));
   return {
@@ -36,7 +39,7 @@ function samples(text: string, labels: Labels = { __name__: 'x' }): Series {
   };
 }
 
-test('a range leaves out its left edge: scrapes every 15 s give 4 samples a minute', async (t) => {
+test('a PromQL range excludes its left edge, so scrapes every 15 s give 4 samples a minute', async (t) => {
   t.deepEqual(await valuesOf([seriesOf({ __name__: 'x' }, '1 2 3 4 5')], 'count_over_time(x[1m])'), ['4']);
   t.deepEqual(await valuesOf([seriesOf({ __name__: 'x' }, '1')], 'x', { timeMs: 299_999 }), ['1']);
   t.deepEqual(await valuesOf([seriesOf({ __name__: 'x' }, '1')], 'x', { timeMs: 300_000 }), []);
@@ -57,12 +60,12 @@ for (const [text, want] of [
     else t.true(Math.abs(Number(value) - want) < 1e-5, value);
   });
 
-test('delta and irate', async (t) => {
+test('delta and irate give the expected values, including across a counter reset', async (t) => {
   t.deepEqual(await valuesOf([samples('15:10 30:8 45:9 60:4')], 'delta(x[1m])'), ['-8']);
   t.deepEqual(await valuesOf([samples('50:110 60:3')], 'irate(x[1m])'), ['0.3']);
 });
 
-test('a sum of rates is that of its rows, whatever the form of the query', async (t) => {
+test('an aggregation of rates gives the same result on the fast path as when it is computed per series', async (t) => {
   const of = (name: string, node: string, job: string, text: string): Series =>
     samples(text, { __name__: name, node, ...(job !== '' && { job }) });
   const all = [
@@ -74,7 +77,7 @@ test('a sum of rates is that of its rows, whatever the form of the query', async
   for (const operator of ['sum', 'avg'])
     for (const grouping of ['by (job)', 'by (job, node)', 'by ()', 'by (__name__)']) {
       const query = `${operator} ${grouping} (increase(x[1m]))`;
-      // The second form needs the rows.
+      // Adding 0 forces the per-series evaluation.
       const rows = `${operator} ${grouping} (increase(x[1m]) + 0)`;
       t.deepEqual(await ask(all, query), await ask(all, rows), query);
     }
@@ -111,7 +114,7 @@ for (const [phi, want] of [
     t.true(value === want || Math.abs(Number(value) - Number(want)) < 1e-12, value);
   });
 
-test('histograms: one bucket, no +Inf, falling counts, the same bound written twice', async (t) => {
+test('histogram functions handle a single bucket, a missing +Inf, decreasing counts and duplicate bounds', async (t) => {
   t.deepEqual(await valuesOf(buckets('+Inf:100'), 'histogram_quantile(0.5, b)'), ['NaN']);
   t.deepEqual(await valuesOf(buckets('1:50 2:100'), 'histogram_quantile(0.5, b)'), ['NaN']);
   t.deepEqual(await valuesOf(buckets('1:50 2:40 +Inf:50'), 'histogram_quantile(1, b)'), ['1']);
@@ -120,11 +123,11 @@ test('histograms: one bucket, no +Inf, falling counts, the same bound written tw
   t.deepEqual((await ask(buckets('1:50 +Inf:100'), 'histogram_quantile(2, b)')).warnings.length, 1);
 });
 
-test('deviations of infinite values are no number', async (t) => {
+test('stddev of infinite values is NaN', async (t) => {
   t.deepEqual(await valuesOf([seriesOf({ __name__: 'x' }, 'Infinity')], 'stddev(x)'), ['NaN']);
 });
 
-test('two left elements for one right one are an error, even if the comparison drops them', async (t) => {
+test('two left-hand matches for one right-hand element are an error, even if the comparison drops them', async (t) => {
   const series = [
     seriesOf({ __name__: 'x', a: '1', b: '1' }, '1'),
     seriesOf({ __name__: 'x', a: '1', b: '2' }, '2'),
@@ -138,7 +141,7 @@ test('two left elements for one right one are an error, even if the comparison d
   t.deepEqual(await valuesOf(series, 'none * on (a) x'), []);
 });
 
-test('a series that moves from one pod to another at some step is no duplicate', async (t) => {
+test('an info series that changes its node label during a range query is not a duplicate match', async (t) => {
   const series = [
     seriesOf({ __name__: 'info', pod: 'p', node: 'n1' }, '1 1 stale'),
     seriesOf({ __name__: 'info', pod: 'p', node: 'n2' }, '_ _ 1 1'),
@@ -167,7 +170,7 @@ test('a series that moves from one pod to another at some step is no duplicate',
   ]);
 });
 
-test('values are written as Go writes them', async (t) => {
+test('PromQL values are formatted as Go formats them', async (t) => {
   for (const [text, want] of [
     ['1e-7', '1e-07'],
     ['1e21', '1e+21'],
@@ -180,7 +183,7 @@ test('values are written as Go writes them', async (t) => {
     t.deepEqual(await valuesOf([], text), [want], text);
 });
 
-test('nodes that did not answer are named', async (t) => {
+test('a PromQL result lists the nodes that did not respond', async (t) => {
   const answer = await evaluate('x + y', { timeMs: 0 }, memorySource([], ['n3', 'n2']), limits);
   t.deepEqual(answer, { resultType: 'vector', result: [], warnings: [], missing: ['n2', 'n3'] });
 });
@@ -201,14 +204,14 @@ for (const [text, message] of [
   [`${'('.repeat(2000)}x${')'.repeat(2000)}`, /nested deeper than 500 levels/],
   [`x${' '.repeat(300_000)}`, /more than 200000/],
 ] as const)
-  test(`the error of ${JSON.stringify(text.slice(0, 30))} says where and what`, (t) => {
+  test(`the parse error for ${JSON.stringify(text.slice(0, 30))} gives its position and cause`, (t) => {
     const error = t.throws(() => readExpression(text), { instanceOf: QueryProblem });
     t.is(error?.errorType, 'bad_data');
     if (typeof message === 'string') t.is(error?.message, message);
     else t.regex(error?.message ?? '', message);
   });
 
-test('limits: samples, series, steps, time, and queries that were given up', async (t) => {
+test('a PromQL query fails when it exceeds the limits on samples, series, steps or time, or is cancelled', async (t) => {
   const many = Array.from({ length: 100 }, (_, index) => seriesOf({ __name__: 'x', i: String(index) }, '1 2 3 4 5'));
   const range = { startMs: 0, endMs: 60_000, stepMs: 1000 };
   const failing = async (changes: Partial<typeof limits>, time: QueryTime = range): Promise<string> => {

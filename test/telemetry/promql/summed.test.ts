@@ -1,4 +1,7 @@
-/** Sums of rates add up counters while they are read: they get the answers of queries that look at each series. */
+/**
+ * Tests that sums of rates, which add up counters while reading them, give the same results as queries that evaluate
+ * each series.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,24 +19,24 @@ const MINUTE_MS = 60_000;
 const MINUTES = 170;
 const SCRAPE_MS = 30_000;
 
-/** How each counter goes on from its value at some minute. */
+/** The counter behaviours. Each computes the next value from the current value and the minute. */
 const KINDS: ((value: number, minute: number, below: (max: number) => number) => number)[] = [
   (value, _, below) => value + (below(80) === 0 ? 1 : 0),
   (value, _, below) => value + below(5000),
   (value, _, below) => Math.round((value + below(1000) / 1000) * 1000) / 1000,
-  // Steps that need more bytes than others of the same block.
+  // A counter with occasional steps that need more bytes than the others in the same block.
   (value, _, below) => value + (below(50) === 0 ? 1e9 : below(40)),
-  // Begins again between two blocks, and later within one.
+  // A counter that resets between two blocks, and later within a block.
   (value, minute, below) => (minute === 60 || minute === 100 ? below(3) : value + below(70)),
-  // Begins again between the last block and the samples in memory.
+  // A counter that resets between the last block and the samples in memory.
   (value, minute, below) => (minute === 150 ? 0 : value + below(9)),
   (_, minute, below) => (minute === 40 ? NaN : below(1000) / 7),
   (value, minute, below) => (minute === 45 ? STALE : value === STALE ? 3 : value + below(4)),
-  // Stands still for long, then is many times higher.
+  // A counter that is constant for a long time, then jumps to many times its value.
   (value, minute) => (minute === 120 ? value + 100_000 : Math.max(value, 3)),
 ];
 
-test('a sum of counters is that of their rates', async (t) => {
+test('summing counters while reading gives the same result as summing their individual rates', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-summed-'));
   const store = openSeriesStore({ path: join(directory, 'metrics.db'), log: memoryLog() });
   t.teardown(() => {
@@ -89,7 +92,7 @@ test('a sum of counters is that of their rates', async (t) => {
     { startMs: START_MS + 17_000, endMs: lastMs, stepMs: 2 * MINUTE_MS },
     { timeMs: lastMs },
   ];
-  // Sums in another order differ in the last digits.
+  // Round the results, because sums in a different order differ in the last digits.
   const rounded = (answer: unknown): string =>
     JSON.stringify(answer, (_, value: unknown) =>
       typeof value === 'string' && /^-?[\d.]+(e[-+]?\d+)?$/.test(value) ? Number(value).toPrecision(9) : value,

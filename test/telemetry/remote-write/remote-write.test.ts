@@ -1,4 +1,4 @@
-/** A store in this process takes requests and reads them with a protobuf reader of its own. */
+/** Tests of remote write, with an in-process receiver that parses requests with its own protobuf reader. */
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -12,7 +12,7 @@ import { STALE, STALE_NAN_BITS } from '#src/telemetry/series/series.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
-/** Fields of one message: number and content. */
+/** Yields the number and content of each field of a protobuf message. */
 function* fields(bytes: Buffer): Generator<[number, Buffer | number]> {
   let at = 0;
   const varint = (): number => {
@@ -87,7 +87,7 @@ async function store(t: ExecutionContext) {
   return { got, state, url, until };
 }
 
-test('samples go to another store, with labels in order; what it does not take waits, over a restart, too', async (t) => {
+test('remote write sends samples with sorted labels, and queues undelivered samples across a restart', async (t) => {
   const { got, state, url, until } = await store(t);
   const directory = folder(t);
   const hand = byHand();
@@ -127,7 +127,7 @@ test('samples go to another store, with labels in order; what it does not take w
   t.is(got[2]?.[0]?.[2], 7);
 });
 
-test('samples that wait when the settings change stay in the queue', async (t) => {
+test('queued remote write samples are kept when the settings change', async (t) => {
   const { url } = await store(t);
   const directory = folder(t);
   const writer = createRemoteWriter({ directory, clock: byHand().clock, log: memoryLog() });
@@ -141,7 +141,7 @@ test('samples that wait when the settings change stay in the queue', async (t) =
   t.is(openQueue(join(directory, queue), { bytesMax: 1 << 20 }).length, 2);
 });
 
-test('requests that an earlier release has left are sent first', (t) => {
+test('remote write requests queued by an earlier release are sent first', (t) => {
   const directory = folder(t);
   writeFileSync(join(directory, '000000000007.snappy'), 'old');
   const queue = openQueue(directory, { bytesMax: 100 });
@@ -153,7 +153,7 @@ test('requests that an earlier release has left are sent first', (t) => {
   t.like(openQueue(directory, { bytesMax: 100 }).first(), { name: '000000000008-5.snappy', samples: 5 });
 });
 
-test('a queue that is full drops the oldest', (t) => {
+test('a full remote write queue drops its oldest requests', (t) => {
   const directory = folder(t);
   const queue = openQueue(directory, { bytesMax: 10 });
   const bytes = (value: number): Uint8Array => new Uint8Array(4).fill(value);

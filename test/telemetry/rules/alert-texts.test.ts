@@ -37,7 +37,7 @@ const FREE: Found[] = [
   { labels: { __name__: 'free', disk: 'a' }, value: 1.5 },
 ];
 
-test('texts are filled in as by Prometheus', (t) => {
+test('alert templates expand to the same texts as in Prometheus', (t) => {
   for (const [text, want] of TEXTS) {
     const own = compileTemplate(text)({
       labels,

@@ -13,7 +13,7 @@ const ruleOf = (rule: GivenRule) => {
 const MINUTE = 60_000;
 const one: Element = { labels: { __name__: 'x', pod: 'a' }, value: 2 };
 
-/** The states at each minute; `found`: whether the expression yields something then. */
+/** Returns the alert's state at each minute. `found` says whether the expression has a result in that minute. */
 function states(rule: GivenRule, found: readonly boolean[]): string[] {
   let alerts = new Map<string, Alert>();
   return found.map((isFound, minute) => {
@@ -22,7 +22,7 @@ function states(rule: GivenRule, found: readonly boolean[]): string[] {
   });
 }
 
-test('an alert waits for its time, fires, and is resolved', (t) => {
+test('an alert is pending for its `for` duration, then fires, and resolves when its expression has no result', (t) => {
   t.deepEqual(states({ alert: 'A' }, [true, false]), ['firing', 'resolved']);
   t.deepEqual(states({ alert: 'A', for: '2m' }, [true, true, true, false]), [
     'pending',
@@ -35,7 +35,7 @@ test('an alert waits for its time, fires, and is resolved', (t) => {
   t.deepEqual(kept, ['firing', 'firing', 'firing', 'firing', 'firing', 'firing', 'resolved']);
 });
 
-test('a resolved alert is remembered for a while, and one that comes back is new', (t) => {
+test('a resolved alert is remembered for a while, and counts as new if it fires again', (t) => {
   const rule = ruleOf({ alert: 'A' });
   const step = (before: Map<string, Alert>, found: Element[], nowMs: number) =>
     nextAlerts(rule, before, { found, nowMs });
@@ -49,7 +49,7 @@ test('a resolved alert is remembered for a while, and one that comes back is new
   });
 });
 
-test('labels and annotations are templates, and a wrong one does not hide the alert', (t) => {
+test('alert labels and annotations are templates, and a failing template does not suppress the alert', (t) => {
   const rule = ruleOf({
     alert: 'A',
     labels: { severity: 'page', at: '{{ $labels.pod }}', pod: '' },
@@ -65,7 +65,7 @@ test('labels and annotations are templates, and a wrong one does not hide the al
   });
 });
 
-test('another node knew the alert already', (t) => {
+test('an alert that was already firing on another node keeps its start time and state', (t) => {
   const rule = ruleOf({ alert: 'A', for: '10m' });
   const how = { found: [one], nowMs: 20 * MINUTE, earlier: () => ({ activeAtMs: 5 * MINUTE, wasFiring: true }) };
   t.like([...nextAlerts(rule, new Map(), how).values()][0], {
@@ -88,7 +88,7 @@ for (const [rule, want] of [
     t.throws(() => ruleOf(rule), { message: want });
   });
 
-test('an alert leads to the expression of its rule, at the address that people have set', (t) => {
+test("an alert's source URL links to its rule's expression under the configured external URL", (t) => {
   const rule = ruleOf({
     alert: 'A',
     expr: 'x > 1',
@@ -100,7 +100,7 @@ test('an alert leads to the expression of its rule, at the address that people h
   t.is(alert?.annotations['at'], 'https://metrics.example eu');
 });
 
-test('an alert that began or ended while the clock was ahead fires and resolves in time after its correction', (t) => {
+test('an alert that began or ended while the clock was ahead fires and resolves on time after the clock is corrected', (t) => {
   const rule = ruleOf({ alert: 'A', for: '2m', keep_firing_for: '2m' });
   const aheadMs = 20 * 24 * 60 * MINUTE;
   let alerts = new Map<string, Alert>();

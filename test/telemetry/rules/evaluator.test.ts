@@ -1,4 +1,4 @@
-/** Rules over a real store, on a clock moved by hand. */
+/** Tests of rule evaluation over a real store, with a manually advanced clock. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ function lab(t: ExecutionContext) {
     select: async (...asked) => ({ ...(await store.select(...asked)), missing: [...silent] }),
   };
   const start = (source = alone): Evaluator => {
-    // Queries rest now and then; nothing here is that long.
+    // Queries yield through `soon` now and then, so run it on the real event loop.
     const clock = { ...hand.clock, soon: (fire: () => void) => void setImmediate(fire) };
     const evaluator = createEvaluator({ clock, source, store, changed: () => round.resolve() });
     evaluators.push(evaluator);
@@ -47,7 +47,7 @@ function lab(t: ExecutionContext) {
     start,
     groups,
     silent,
-    /** One interval, in which `x` has this value. */
+    /** Advances one evaluation interval, in which `x` has the given value. */
     async pass(x: number | undefined) {
       if (x !== undefined)
         store.append(hand.clock.wallMs() + 1000, [{ labels: { __name__: 'x', pod: 'a' }, value: x }]);
@@ -67,7 +67,7 @@ function lab(t: ExecutionContext) {
 
 const FULL: GivenRule = { alert: 'Full', expr: 'double > 5', for: '30s', labels: { severity: 'page' } };
 
-test('a recorded series feeds the next rule of its group, and alerts are series', async (t) => {
+test('a recorded series feeds the next rule of its group, and alerts are stored as series', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
   evaluator.use(c.groups([{ record: 'double', expr: 'x * 2', labels: { by: 'us' } }, FULL]));
@@ -92,7 +92,7 @@ test('a recorded series feeds the next rule of its group, and alerts are series'
   t.deepEqual(states, { pending: [1, 'stale'], firing: [1, 'stale'] });
 });
 
-test('another evaluator goes on with what the one before knew', async (t) => {
+test('a new evaluator continues a firing alert with the start time that the previous evaluator recorded', async (t) => {
   const c = lab(t);
   const rules = [
     { record: 'double', expr: 'x * 2' },
@@ -110,7 +110,7 @@ test('another evaluator goes on with what the one before knew', async (t) => {
   t.like(second.alerts()[0], { state: 'firing', wasFiring: true, activeAtMs: before?.activeAtMs });
 });
 
-test('an alert that ended while nobody evaluated it is resolved once', async (t) => {
+test('an alert that ended while no evaluator was running is resolved exactly once', async (t) => {
   const c = lab(t);
   const rules = [{ alert: 'A', expr: 'x > 2', annotations: { summary: '{{ $value }}' } }];
   const first = c.start();
@@ -131,7 +131,7 @@ test('an alert that ended while nobody evaluated it is resolved once', async (t)
   t.deepEqual(third.alerts(), [], 'its end was known');
 });
 
-test('texts of alerts have queries of their own; one that is wrong costs its own text', async (t) => {
+test('alert templates can run queries, and a failing query affects only its own annotation', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
   const summary = '{{ with query "x * 2" }}{{ . | first | value }}{{ end }} of {{ query "count(x)" | first | value }}';
@@ -142,7 +142,7 @@ test('texts of alerts have queries of their own; one that is wrong costs its own
   t.regex(alert?.annotations['wrong'] ?? '', /^<error expanding template: query: /);
 });
 
-test('a rule that fails says why, and the others go on', async (t) => {
+test('a failing rule reports its error, and the other rules are still evaluated', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
   evaluator.use(
@@ -159,7 +159,7 @@ test('a rule that fails says why, and the others go on', async (t) => {
   t.like(alert, { health: 'ok', state: 'firing' });
 });
 
-test('rules that stay keep their alerts when others of the group change', async (t) => {
+test('an unchanged rule keeps its alerts when other rules of its group change', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
   const rule: GivenRule = { alert: 'A', expr: 'x', for: '1m' };
@@ -171,7 +171,7 @@ test('rules that stay keep their alerts when others of the group change', async 
   t.like(evaluator.alerts()[0], { state: 'firing' });
 });
 
-test('a certificate is an alert when its renewal is overdue, and not because its life is short', async (t) => {
+test('CertificateExpires fires when a renewal is overdue, not when a certificate is merely short-lived', async (t) => {
   const c = lab(t);
   const rule = OWN_RULES.flatMap(({ rules }) => rules).find((one) => one?.alert === 'CertificateExpires')!;
   const evaluator = c.start();
@@ -193,7 +193,7 @@ test('a certificate is an alert when its renewal is overdue, and not because its
   t.like(evaluator.alerts()[0], { state: 'firing', labels: { alertname: 'CertificateExpires', node: 'n1' } });
 });
 
-test('the rules that come with the program can be read, and each says what to do', (t) => {
+test('the built-in rules parse, and each alert has a summary, a description and a severity', (t) => {
   for (const { rules } of groupsOf({ file: 'own', groups: OWN_RULES }, (query) => readExpression(query)))
     for (const { isAlert, annotations, labels } of rules)
       if (isAlert) {
@@ -202,7 +202,7 @@ test('the rules that come with the program can be read, and each says what to do
       }
 });
 
-test('an alert that fires does not end because a node is silent', async (t) => {
+test('a firing alert does not resolve merely because a node is unresponsive', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
   evaluator.use(c.groups([{ alert: 'High', expr: 'x > 5' }]));
@@ -222,7 +222,7 @@ test('an alert that fires does not end because a node is silent', async (t) => {
   t.is(state(), 'resolved', 'a node that stays away does not keep it for ever');
 });
 
-test('an old backup counts while no later one is due', async (t) => {
+test('the backup alert ignores an old backup while the next one is not yet due', async (t) => {
   const c = lab(t);
   const evaluator = c.start();
   const rules = OWN_RULES.flatMap((group) => group.rules ?? []).filter((rule) =>
@@ -244,7 +244,7 @@ test('an old backup counts while no later one is due', async (t) => {
   t.is(await stateWith(0), 'pending', 'none is due, or the last one failed');
 });
 
-test('other nodes are asked once in a round for what its rules need; one of an earlier release is asked one by one', async (t) => {
+test('the evaluator queries each other node once per round, but a node of an earlier release once per selector', async (t) => {
   const c = lab(t);
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-rules-'));
   const other = openSeriesStore({ path: join(directory, 'series'), log: memoryLog() });
@@ -277,7 +277,7 @@ test('other nodes are asked once in a round for what its rules need; one of an e
   };
   t.deepEqual(await firing(1), ['A0']);
   t.true(asked.length > 3 && !asked.includes('metrics.selects'));
-  // The first round also asks what other nodes knew of the alerts.
+  // The first round also queries the other nodes for their earlier alert state.
   await firing(1);
   t.deepEqual(await firing(3), ['A0', 'A1', 'A2']);
   t.deepEqual(asked, ['metrics.selects']);

@@ -1,5 +1,6 @@
 /**
- * Texts of alerts with the results of Prometheus 2.42, whose rules were evaluated with the same labels, values and series.
+ * Alert templates with the results of Prometheus 2.42, whose rules were evaluated with the same labels, values and
+ * series.
  */
 
 export const TEXTS: readonly (readonly [text: string, want: string])[] = [

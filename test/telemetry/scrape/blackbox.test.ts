@@ -1,4 +1,7 @@
-/** A Probe asks a real blackbox exporter (Debian: prometheus-blackbox-exporter) about servers of this process. */
+/**
+ * Tests a Probe against a real blackbox exporter (Debian: prometheus-blackbox-exporter), which probes servers in this
+ * process.
+ */
 import { spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -34,13 +37,13 @@ async function startExporter(t: ExecutionContext): Promise<string> {
     rmSync(directory, { recursive: true, force: true });
   });
   for (const deadline = performance.now() + START_MS_MAX; performance.now() < deadline; await sleep(50)) {
-    const ready = await fetch(`http://${address}/-/healthy`).catch(() => undefined); // It does not listen yet.
+    const ready = await fetch(`http://${address}/-/healthy`).catch(() => undefined); // The fetch fails while the exporter is not listening yet.
     if (ready?.status === 200) return address;
   }
   throw new Error('the blackbox exporter did not start');
 }
 
-needs(PROGRAM, isThere)('a Probe tells which server answers', async (t) => {
+needs(PROGRAM, isThere)('a Probe through a real blackbox exporter reports which server responds', async (t) => {
   const web = createServer((_request, response) => response.end('hello'));
   const gone = createTcpServer();
   for (const server of [web, gone]) await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));

@@ -1,4 +1,4 @@
-/** Servers and names that are asked for targets. The servers are in this process, and the clock is moved by hand. */
+/** Tests of HTTP and DNS service discovery. The servers are in this process, and the clock is advanced manually. */
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -25,7 +25,7 @@ const JOB: ScrapeJob = {
   limits: SCRAPE_LIMITS,
 };
 
-/** A name server that knows a few records. */
+/** Starts a DNS server that serves the given records. */
 async function nameServer(t: ExecutionContext, records: Record<string, Answer[]>): Promise<string> {
   const socket = createSocket('udp4');
   socket.on('message', (message, from) => {
@@ -61,7 +61,7 @@ async function lab(t: ExecutionContext, records: Record<string, Answer[]> = {}) 
     hand,
     discoverer,
     fetcher,
-    /** Waits for other targets than before, which `act` brings. */
+    /** Runs `act` and waits until the discovered targets change. */
     async change(act: () => void) {
       changes = Promise.withResolvers<void>();
       act();
@@ -71,7 +71,7 @@ async function lab(t: ExecutionContext, records: Record<string, Answer[]> = {}) 
   };
 }
 
-test('a server is asked again and again; while it fails, its last targets stay', async (t) => {
+test('HTTP discovery polls its server, and keeps the last targets while the server fails', async (t) => {
   const answer = { status: 200, body: '' };
   const server = createServer((request, response) => {
     t.is(request.headers.accept, 'application/json');
@@ -94,7 +94,7 @@ test('a server is asked again and again; while it fails, its last targets stay',
   t.deepEqual(await c.change(() => c.hand.move(5000)), []);
 });
 
-test('names are asked for their records, those of the cluster of its own name server', async (t) => {
+test("DNS discovery resolves SRV and A records, using the cluster's DNS server for cluster names", async (t) => {
   const c = await lab(t, {
     'SRV _m._tcp.db.shop.svc.cluster.local': [
       { type: 'SRV', name: 'x', data: { target: 'db-0.db.shop.svc.cluster.local', port: 9187 } },
@@ -112,7 +112,7 @@ test('names are asked for their records, those of the cluster of its own name se
   t.regex(c.discoverer.dropped()[0]?.why ?? '', /^dnsSDConfigs, none.shop.svc: .*ENOTFOUND/);
 });
 
-test('the name of a Pod leads to its address, and never to the node itself', async (t) => {
+test("a scrape resolves a Pod's DNS name, but never to an address of the node itself", async (t) => {
   const web = createServer((_request, response) => response.end('up 1\n'));
   await new Promise<void>((resolve) => web.listen(0, '127.0.0.1', resolve));
   t.teardown(() => web.close());

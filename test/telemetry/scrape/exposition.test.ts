@@ -9,7 +9,7 @@ function read(text: string, isOpenMetrics = false): Row[] {
   return rows;
 }
 
-test('the text format: comments, labels with braces and quotes, times, special values', (t) => {
+test('the Prometheus text format is parsed with comments, escaped label values, timestamps and special values', (t) => {
   const page = [
     '# HELP http_requests_total The requests.',
     '# TYPE http_requests_total counter',
@@ -35,7 +35,7 @@ test('the text format: comments, labels with braces and quotes, times, special v
   ]);
 });
 
-test('OpenMetrics: exemplars are passed over, times are seconds, and the end is marked', (t) => {
+test('OpenMetrics parsing skips exemplars, reads timestamps as seconds, and requires the EOF marker', (t) => {
   const page = 'a_bucket{le="0.1",x="}"} 8 1.5 # {trace_id="K}x"} 0.054 1.1\nb_total 17 # {} 1\n# EOF\nno page';
   t.deepEqual(read(page, true), [
     ['a_bucket{le="0.1",x="}"}', 8, 1500],
@@ -44,7 +44,7 @@ test('OpenMetrics: exemplars are passed over, times are seconds, and the end is 
   t.throws(() => read('a 1\n', true), { message: /without '# EOF'/ });
 });
 
-test('the labels of a series', (t) => {
+test('labelsOf parses escapes, blanks and quoted names in a series', (t) => {
   t.deepEqual(labelsOf(String.raw`x{path="C:\\D\"{,}",e="a\nb",}`), { __name__: 'x', path: 'C:\\D"{,}', e: 'a\nb' });
   t.deepEqual(labelsOf('blanks  {  a = "b" , }'), { __name__: 'blanks', a: 'b' });
   t.deepEqual(labelsOf('{"my.metric","a.b"="c"}'), { __name__: 'my.metric', 'a.b': 'c' });
@@ -62,11 +62,11 @@ for (const [page, want] of [
   });
 
 for (const series of ['a{b}', 'a{b="c}', 'a{b=c}', 'a{b="c" d="e"}', 'a{b="1",b="2"}', '{a="b"}'])
-  test(`refused labels: ${series}`, (t) => {
+  test(`labelsOf rejects the malformed series ${series}`, (t) => {
     t.throws(() => labelsOf(series), { name: 'Error' });
   });
 
-test('bounds of histograms and summaries are stored as Prometheus 3 does it', (t) => {
+test('histogram and summary bounds are normalized as Prometheus 3 does', (t) => {
   const types: string[] = [];
   const told: [string, object][] = [];
   const page = '# TYPE h histogram\nh_bucket{le="1"} 1\n# TYPE "a.b" gauge\n{"a.b",le="1"} 1\n';

@@ -1,4 +1,4 @@
-/** Pages behind TLS and credentials, from a server in this process. */
+/** Tests of scraping pages behind TLS and credentials, from a server in this process. */
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
@@ -6,7 +6,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import { SCRAPE_LIMITS, type ScrapeAccess } from '#src/telemetry/scrape/target.ts';
 
-test('a secret goes only to a server that proves its name; the server sees who asks', async (t) => {
+test('a scrape sends credentials only to a server with a verified name, unless verification is off, and presents its client certificate', async (t) => {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'pods', validityDays: 1 });
   const issue = async (usage: 'server' | 'client') => {

@@ -1,4 +1,4 @@
-/** Tokens and proxies of monitors, with servers in this process. */
+/** Tests of monitors' OAuth2 tokens and proxies, with servers in this process. */
 import { createServer, request, type Server } from 'node:http';
 import { connect, createServer as createSocketServer, type AddressInfo, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
@@ -13,7 +13,7 @@ async function listening(t: ExecutionContext, server: Server | ReturnType<typeof
   return (server.address() as AddressInfo).port;
 }
 
-/** A Pod that answers only with the token `t1`, `t2` …, and the server that gives them. */
+/** Starts a Pod stand-in that requires the token `t1`, `t2` …, and the OAuth2 server that issues those tokens. */
 async function shop(t: ExecutionContext, reads: 'header' | 'body' = 'header') {
   const asked: string[] = [];
   const state = { lifetime: 60, refused: '' };
@@ -58,7 +58,7 @@ const fetchWith = (
     .fetch({ url, timeoutMs: 5000, limits: SCRAPE_LIMITS, access: { isVerified: true, ...access } })
     .then(({ text }) => text.trim());
 
-test('a token is fetched once for its lifetime, and again after the Pod refused it', async (t) => {
+test('an OAuth2 scrape token is fetched once per lifetime, and again after the Pod rejects it', async (t) => {
   const { asked, oauth2, state, url } = await shop(t);
   let nowMs = 0;
   const fetcher = createPageFetcher({ nowMs: () => nowMs, isForbidden: () => false });
@@ -77,14 +77,14 @@ test('a token is fetched once for its lifetime, and again after the Pod refused 
   t.is(error?.message, 'the server of oauth2.tokenUrl gave no token: it answered 401 (invalid_client)');
 });
 
-test('a server that reads the client from the body gives tokens, too', async (t) => {
+test('an OAuth2 server that expects the client credentials in the body also works', async (t) => {
   const { oauth2, url } = await shop(t, 'body');
   const fetcher = createPageFetcher({ isForbidden: () => false });
   t.teardown(() => fetcher.close());
   t.is(await fetchWith(fetcher, url, { oauth2 }), 'up 1 # Bearer t1');
 });
 
-test('no field of a monitor leads to the node itself', async (t) => {
+test('no field of a monitor can make the scraper connect to the node itself', async (t) => {
   const { asked, oauth2, url } = await shop(t);
   const fetcher = createPageFetcher();
   t.teardown(() => fetcher.close());
@@ -98,7 +98,7 @@ test('no field of a monitor leads to the node itself', async (t) => {
   for (const ip of ['10.0.0.1', '192.0.2.1', 'fd00::1', '2001:db8::1']) t.false(isLocalAddress(ip), ip);
 });
 
-/** A proxy of HTTP that tells what it was asked. */
+/** Builds an HTTP proxy that records its requests in `asked`. */
 function httpProxy(asked: string[]): Server {
   const server = createServer((question, answer) => {
     const { 'proxy-authorization': login, host } = question.headers;
@@ -119,7 +119,7 @@ function httpProxy(asked: string[]): Server {
   return server;
 }
 
-/** A proxy of SOCKS 5 that knows the password `geheim`. */
+/** Builds a SOCKS 5 proxy that accepts the password `geheim`. */
 function socksProxy(asked: string[]): ReturnType<typeof createSocketServer> {
   return createSocketServer((socket) => {
     const answers = [
@@ -139,7 +139,7 @@ function socksProxy(asked: string[]): ReturnType<typeof createSocketServer> {
   });
 }
 
-test('a page is fetched through a proxy, with its login', async (t) => {
+test("a scrape goes through an HTTP or SOCKS proxy, with the proxy's credentials", async (t) => {
   const { oauth2, url } = await shop(t);
   const fetcher = createPageFetcher({ isForbidden: () => false });
   t.teardown(() => fetcher.close());
@@ -160,7 +160,7 @@ test('a page is fetched through a proxy, with its login', async (t) => {
     'up 1 # Bearer t1',
   );
   t.deepEqual(asked, []);
-  // The Pod speaks no TLS: the proxy is asked, and the error is that of the Pod.
+  // The Pod does not speak TLS, so the proxy gets a CONNECT and the error comes from the Pod.
   await t.throwsAsync(fetchWith(fetcher, url.replace('http:', 'https:'), { proxy }));
   t.deepEqual(asked.splice(0), [`CONNECT ${login} of shop`]);
   const bySocks = { ...proxy, url: `socks5://bob:geheim@127.0.0.1:${socks}` };
@@ -171,7 +171,7 @@ test('a page is fetched through a proxy, with its login', async (t) => {
   t.is(error?.message, 'the proxy refuses the name or the password');
 });
 
-test('hosts that are asked without a proxy', (t) => {
+test('isNamed matches noProxy entries by CIDR, address with port, and domain suffix', (t) => {
   for (const [list, host, port, want] of [
     ['10.0.0.0/8', '10.1.2.3', 80, true],
     ['10.0.0.0/8', '11.1.2.3', 80, false],

@@ -1,4 +1,4 @@
-/** Scrapes of servers in this process, on a clock moved by hand. */
+/** Tests of scraping servers in this process, with a manually advanced clock. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -62,7 +62,7 @@ async function lab(t: ExecutionContext, changes: Partial<ScrapeTarget> = {}) {
     scraper,
     target,
     asked,
-    /** One scrape of this page; the samples that it brought. */
+    /** Runs one scrape of this page and returns the resulting samples. */
     async scrape(answer: Answer) {
       page.now = answer;
       rows.length = 0;
@@ -77,7 +77,7 @@ async function lab(t: ExecutionContext, changes: Partial<ScrapeTarget> = {}) {
   };
 }
 
-test('samples get the labels of their target; a series that ends is marked, and each scrape is reported', async (t) => {
+test("scraped samples get their target's labels, a vanished series is marked stale, and each scrape reports `up`", async (t) => {
   const c = await lab(t);
   const first = await c.scrape({ body: 'a{job="own",x="1"} 1\nb 2\n' });
   t.like(first, { a: 1, b: 2, up: 1, scrape_samples_scraped: 2 });
@@ -92,7 +92,7 @@ test('samples get the labels of their target; a series that ends is marked, and 
   t.true(c.rows.length === 5 && c.rows.every(({ value }) => value === 'stale'));
 });
 
-test('a label that clashes keeps its value under a free name, and bounds are numbers', async (t) => {
+test('a scraped label that clashes with a target label gets an exported_ name, and bucket bounds are normalized', async (t) => {
   const c = await lab(t);
   await c.scrape({ body: '# TYPE h histogram\nh_bucket{le="1",job="a",exported_job="b"} 1\n' });
   t.deepEqual(c.rows[0]?.labels, {
@@ -104,14 +104,14 @@ test('a label that clashes keeps its value under a free name, and bounds are num
   });
 });
 
-test('compressed pages, and own times', async (t) => {
+test("a scrape accepts gzipped pages and keeps the samples' own timestamps", async (t) => {
   const c = await lab(t);
   const body = gzipSync('a 1 5000\nb 2\n');
   t.like(await c.scrape({ body, headers: { 'content-encoding': 'gzip' } }), { a: 1 });
   t.is(c.rows.find(({ name }) => name === 'a')?.atMs, 5000);
 });
 
-test('relabelling of samples', async (t) => {
+test('metric relabelings drop and rewrite scraped samples', async (t) => {
   const common = { separator: ';', modulus: 0, replacement: '$1', targetLabel: '' };
   const c = await lab(t, {
     honorLabels: true,
@@ -143,7 +143,7 @@ for (const [what, changes, body, want] of [
   ['a long value', limited({ labelValueLengthMax: 10 }), 'a{b="01234567890"} 1\n', /labelValueLengthLimit/],
   ['no metrics', {}, '<html>', /line 1/],
 ] as const)
-  test(`a page with ${what} is refused whole`, async (t) => {
+  test(`a scraped page with ${what} is rejected entirely`, async (t) => {
     const c = await lab(t, changes);
     const found = await c.scrape({ body });
     t.is(found['up'], 0);
@@ -151,7 +151,7 @@ for (const [what, changes, body, want] of [
     t.regex(c.scraper.states()[0]?.lastError ?? '', want);
   });
 
-test('a redirect is not followed', async (t) => {
+test('a scrape does not follow redirects', async (t) => {
   const c = await lab(t);
   t.like(await c.scrape({ status: 302, headers: { location: '/other' } }), { up: 0 });
   t.deepEqual(c.asked, ['/metrics']);

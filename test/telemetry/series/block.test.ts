@@ -1,4 +1,4 @@
-/** The form of stored samples: exact, and bounded when it is damaged. */
+/** Tests of the block encoding of samples: it is lossless, and reading a damaged block takes bounded work. */
 import test from 'ava';
 import { encodeBlock, readBlock, valuesOf, type Part } from '#src/telemetry/series/block.ts';
 import { DamagedBlock } from '#src/telemetry/series/bytes.ts';
@@ -11,7 +11,7 @@ const numbers = fc.oneof(
   fc.integer({ min: -1000, max: 1000 }).map((value) => value / 100),
   fc.constantFrom(0, 1, NaN, Infinity, -Infinity),
 );
-/** Runs of equal values are common. */
+/** A generator of value columns with runs of equal values, which are common in real series. */
 const column = fc
   .array(fc.tuple(numbers, fc.integer({ min: 1, max: 200 })), { minLength: 1, maxLength: 20 })
   .map((runs) => Float64Array.from(runs.flatMap(([value, count]) => Array.from({ length: count }, () => value))));
@@ -22,7 +22,7 @@ const partsOf = (columns: readonly Float64Array[], distanceMs: number): Part[] =
   return columns.map((values, at) => ({ id: at * 300 + 1, times, values, from: 0, to: values.length }));
 };
 
-test('a block gives back what was written', (t) => {
+test('readBlock returns the samples that encodeBlock has encoded', (t) => {
   fc.assert(
     fc.property(
       fc.array(column, { minLength: 1, maxLength: 8 }),
@@ -32,7 +32,7 @@ test('a block gives back what was written', (t) => {
         const found = readBlock(encodeBlock(parts));
         for (const [at, { id, times, values, to }] of parts.entries()) {
           const stored = found[at];
-          // A minus before zero is not kept.
+          // The encoding does not keep the sign of negative zero.
           if (
             stored === undefined ||
             stored.id !== id ||
@@ -48,7 +48,7 @@ test('a block gives back what was written', (t) => {
   t.pass();
 });
 
-test('a damaged block is refused or read, and costs no more than others', (t) => {
+test('readBlock either rejects or decodes a damaged block, at no higher cost than an intact one', (t) => {
   const block = encodeBlock(partsOf([Float64Array.from([1, 2, 3]), Float64Array.from([0.1, 1 / 3, 7])], 15_000));
   fc.assert(
     fc.property(

@@ -1,4 +1,4 @@
-/** The samples that stay when they are old. */
+/** Tests of which old samples survive downsampling. */
 import test from 'ava';
 import { keptSamples } from '#src/telemetry/series/downsample.ts';
 
@@ -17,6 +17,6 @@ for (const [what, name, valueAt, want] of [
   ['values that fall all the time, whatever the name says', 'x_total', (at) => at % 2, 120],
   ['a gauge', 'x', (at) => (at * 7) % 10, 120],
 ] as const satisfies [string, string, (at: number) => number, number][])
-  test(`of 240 samples ${want} stay: ${what}`, (t) => {
+  test(`downsampling keeps ${want} of 240 samples: ${what}`, (t) => {
     t.is(keptOf(name, valueAt), want);
   });

@@ -1,4 +1,7 @@
-/** Queries that read only the edges of their windows get the answers of those that read all samples. */
+/**
+ * Tests that queries which read only the edges of their time windows return the same results as queries that read all
+ * samples.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +21,7 @@ const START_MS = Date.UTC(2026, 0, 1);
 const MINUTE_MS = 60_000;
 const HOURS = 5;
 
-/** Counters that begin again, gauges, fractions, series that end and return, and scrapes that fail. */
+/** Fills the store with counters that reset, gauges, fractions, series that end and return, and failed scrapes. */
 function fill(store: ReturnType<typeof openSeriesStore>): void {
   const prng = createPrng(7);
   const all = Array.from({ length: 24 }, (_, at) => ({
@@ -69,7 +72,10 @@ const TIMES: [string, QueryTime][] = [
   ['one time', { timeMs: END_MS - 100_000 }],
 ];
 
-/** The samples of two nodes: some series moved from one to the other, with or without a time at which both had them. */
+/**
+ * Returns a source with the samples of two nodes. Some series moved from one node to the other, with or without a
+ * period in which both had them.
+ */
 function ofTwo(store: ReturnType<typeof openSeriesStore>, overlapMs: number): Source {
   const movedMs = START_MS + 2.25 * 60 * MINUTE_MS;
   const part = (isFirst: boolean): ReturnType<typeof openSeriesStore> => ({
@@ -91,7 +97,7 @@ function ofTwo(store: ReturnType<typeof openSeriesStore>, overlapMs: number): So
   });
 }
 
-test('the edges of windows are enough', async (t) => {
+test('queries that read only the edges of their time windows return the same results as queries that read all samples', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-outline-'));
   const store = openSeriesStore({ path: join(directory, 'metrics.db'), log: memoryLog() });
   t.teardown(() => {
@@ -113,7 +119,7 @@ test('the edges of windows are enough', async (t) => {
     },
   };
   const limits = { ...QUERY_LIMITS, clock: createClock() };
-  // Sums in another order differ in the last digits.
+  // Sums that are added up in a different order differ in their last digits.
   const rounded = (answer: unknown): string =>
     JSON.stringify(answer, (_, value: unknown) =>
       typeof value === 'string' && /^-?[\d.]+(e[-+]?\d+)?$/.test(value) ? Number(value).toPrecision(9) : value,

@@ -4,14 +4,14 @@ import { newBuffer } from '#src/telemetry/logs/files/follower.ts';
 import type { AskedOutput } from '#src/telemetry/pod-facts.ts';
 import { createPodAnswers } from '#src/telemetry/pods.ts';
 
-test('what an engine tells twice is read once, also after a restart', async (t) => {
+test('log lines that the engine returns twice are read once, even after a restart', async (t) => {
   const rowOf = (ms: number, text: string): [boolean, string] => [false, `2026-01-01T00:00:00.00${ms}000000Z ${text}`];
   const all = [rowOf(1, 'a'), rowOf(2, 'b'), rowOf(2, 'c')];
   let nowMs = 0;
   const asked: (string | undefined)[] = [];
   const open = (known?: string) =>
     createAskedFollower({
-      // An engine counts in whole milliseconds at most, and tells the last lines again.
+      // An engine's `since` has at most millisecond precision, so it returns the last lines again.
       ask(since): Promise<AskedOutput> {
         asked.push(since);
         return Promise.resolve({ rows: all.filter(([, row]) => row >= (since ?? '').slice(0, 23)), isCut: false });
@@ -46,7 +46,7 @@ test('what an engine tells twice is read once, also after a restart', async (t) 
   t.is(asked.length, 4);
 });
 
-test('the last words without a line feed are in the answer of the node, but no part of a long line', async (t) => {
+test("a container's last output without a line feed is returned, but not an unfinished part of a long line", async (t) => {
   const output: [string, 'stdout' | 'stderr'][] = [
     ['T1 starting\nT2 fatal: no', 'stderr'],
     [' route', 'stderr'],

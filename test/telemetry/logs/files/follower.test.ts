@@ -1,4 +1,7 @@
-/** Output of containers is read from the files of engines whole, once, and across restarts of the reader and rotations. */
+/**
+ * Tests that container output is read from the engines' log files completely and exactly once, across reader restarts
+ * and log rotation.
+ */
 import {
   appendFileSync,
   linkSync,
@@ -35,7 +38,7 @@ function folderOf(t: ExecutionContext): string {
   return folder;
 }
 
-/** Reads until there is nothing more. */
+/** Reads the log until no more lines are available. */
 function readAll(path: string, position?: string): { texts: string[]; position: string | undefined; last?: Taken } {
   const follower = createFollower(path, position);
   const buffer = newBuffer();
@@ -53,7 +56,7 @@ function readAll(path: string, position?: string): { texts: string[]; position: 
   return { texts, position: last?.position ?? position, ...(last && { last }) };
 }
 
-test('lines of Docker and of CRI have their time, stream and text', (t) => {
+test('Docker and CRI log lines are parsed into time, stream and text', (t) => {
   const timeOf = createTimes();
   const atUs = Date.UTC(2026, 11, 21, 7, 58, 29) * 1000 + 123_456;
   const of = (line: string) => rawLineOf(Buffer.from(line.slice(0, -1)), timeOf);
@@ -67,7 +70,7 @@ test('lines of Docker and of CRI have their time, stream and text', (t) => {
   t.is(timeOf('2026-12-21T07:58:30Z'), atUs - 123_456 + 1_000_000);
 });
 
-test('reading goes on where it stopped, and a line that is not whole waits', (t) => {
+test('the log follower resumes at its position and waits for an incomplete line', (t) => {
   const path = join(folderOf(t), '0.log');
   writeFileSync(path, cri('one') + cri('two').slice(0, -3));
   const first = readAll(path);
@@ -78,7 +81,7 @@ test('reading goes on where it stopped, and a line that is not whole waits', (t)
   t.deepEqual(readAll(path, second.position).texts, []);
 });
 
-test('parts of a line are joined over a restart and a rotation; what is too long is cut with a mark', (t) => {
+test('partial log lines are joined across a restart and a rotation, and an overlong line is truncated with a marker', (t) => {
   const path = join(folderOf(t), '0.log');
   writeFileSync(path, cri('be', 'P') + cri('between', 'F', 'stderr'));
   const first = readAll(path);
@@ -95,7 +98,7 @@ test('parts of a line are joined over a restart and a rotation; what is too long
   t.true(texts[1]?.endsWith(`… (${1_000_003 - LINE_CHARS_MAX} more bytes were left out)`));
 });
 
-test('files that were rotated while nobody read are read first; of files that are gone it is told', (t) => {
+test('the log follower first reads files that were rotated while it was down, and reports files that are gone', (t) => {
   const path = join(folderOf(t), '0.log');
   writeFileSync(path, cri('one'));
   const { position } = readAll(path);
@@ -111,17 +114,17 @@ test('files that were rotated while nobody read are read first; of files that ar
   t.deepEqual([taken?.lines.map(({ text }) => text), taken?.hasLost], [['three'], true]);
 });
 
-test('an inode that came again with another file does not hide its lines', (t) => {
+test('the log follower reads a new file from the start even if it reuses the old inode', (t) => {
   const path = join(folderOf(t), '0.log');
   writeFileSync(path, cri('one') + cri('two'));
   const { position } = readAll(path);
-  // The same file with another content: so does a new file look that has the inode of the old one.
+  // Rewrite the same file with other content, which looks like a new file that reuses the old inode.
   truncateSync(path, 0);
   appendFileSync(path, cri('other') + cri('lines') + cri('here'));
   t.deepEqual(readAll(path, position).texts, ['other', 'lines', 'here']);
 });
 
-test('a log that goes away is read to its end, with what had no end', (t) => {
+test('a deleted log file is read to its end, including an unfinished last line', (t) => {
   const path = join(folderOf(t), '0.log');
   writeFileSync(path, cri('one') + cri('half', 'P'));
   const follower = createFollower(path, undefined);
@@ -142,7 +145,7 @@ test('a log that goes away is read to its end, with what had no end', (t) => {
   follower.close();
 });
 
-/** The logs of one container as a node has them, and the history that is made of them. */
+/** Sets up one container's log file as a node has it, and the history that is built from it. */
 function containerLab(t: ExecutionContext) {
   const data = folderOf(t);
   const folder = join(data, 'pods', 'shop_web_u1', 'main');
@@ -178,7 +181,7 @@ function containerLab(t: ExecutionContext) {
   return { path, look, restarts, containers, log };
 }
 
-test('the last words of a container without a line feed are there when it has ended', async (t) => {
+test("a container's last output without a line feed is stored once the container has exited", async (t) => {
   const c = containerLab(t);
   writeFileSync(c.path, docker('starting\n') + docker('fatal: no route'));
   t.deepEqual(await c.look(), ['starting', 'fatal: no route'], 'Docker writes a short part only at the end');
@@ -192,7 +195,7 @@ test('the last words of a container without a line feed are there when it has en
   t.deepEqual(await other.look(), ['starting', 'fatal: no route to db']);
 });
 
-test('where output was rotated away before it was read, there are a mark and a count', async (t) => {
+test('output that was rotated away before it was read is marked in the history and counted', async (t) => {
   const c = containerLab(t);
   const rotate = (text: string, pauseSeconds: number): void => {
     const lastWrite = Date.now() / 1000 - pauseSeconds;
@@ -214,7 +217,7 @@ test('where output was rotated away before it was read, there are a mark and a c
   t.is(c.log.lines.length, 1);
 });
 
-test('lines that match are left out; with a wrong expression no line is kept', (t) => {
+test('log lines that match a leaveOut pattern are dropped, and with an invalid pattern all lines are dropped', (t) => {
   const lines = ['user=a', 'password=b', 'Token c'].map((text) => ({ atUs: 1, stream: 'stdout' as const, text }));
   const kept = (text: string) =>
     sieveOf(text)

@@ -1,4 +1,4 @@
-/** Lines reach each receiver once and in order, whatever it answers, and over restarts. */
+/** Tests that log lines reach each receiver once and in order, whatever it responds, and across restarts. */
 import { createServer, type RequestListener } from 'node:http';
 import { lookup } from 'node:dns';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -41,7 +41,7 @@ const lineOf = (number: number): SentLine => ({
 });
 const LINES = [0, 1, 2].map(lineOf);
 
-/** A receiver that answers as told, and what came to it. */
+/** Starts a receiver that responds with `answer`, and records the bodies that it receives. */
 async function receiverOf(t: ExecutionContext, answer: RequestListener): Promise<{ url: string; bodies: Buffer[] }> {
   const bodies: Buffer[] = [];
   const server = createServer((request, response) => {
@@ -59,7 +59,7 @@ async function receiverOf(t: ExecutionContext, answer: RequestListener): Promise
 
 const targetOf = (url: string) => ({ url, headers: {}, lookup });
 
-test('Elasticsearch: only lines that it could not take at the moment come again', async (t) => {
+test('the Elasticsearch sender retries only the lines that were rejected temporarily', async (t) => {
   const items = [
     { create: { status: 409 } },
     { create: { status: 429, error: { type: 'es_rejected_execution_exception', reason: 'full' } } },
@@ -83,7 +83,7 @@ test('Elasticsearch: only lines that it could not take at the moment come again'
   });
   items.splice(0, 3, { create: { status: 201 } }, { create: { status: 201 } }, { create: { status: 400 } });
   t.like(await destination.send(LINES), { state: 'done', refused: { count: 1 } });
-  // Somebody has to make the index, or allow to write to it.
+  // These statuses mean that an operator must create the index or grant write access, so the lines are retried.
   for (const status of [403, 404]) {
     items.splice(0, 3, { create: { status } }, { create: { status: 201 } }, { create: { status: 400 } });
     const waits = await destination.send(LINES);
@@ -92,7 +92,7 @@ test('Elasticsearch: only lines that it could not take at the moment come again'
   }
 });
 
-test('a receiver with a certificate of its own is believed by `ca`, also at an address', async (t) => {
+test('a log receiver with a private certificate is trusted through `ca`, even when it is addressed by IP', async (t) => {
   const crypto = createCrypto();
   const [authority, keys] = await Promise.all([
     crypto.createAuthority({ commonName: 'authority', validityDays: 1 }),
@@ -137,7 +137,7 @@ test('a receiver with a certificate of its own is believed by `ca`, also at an a
   }
 });
 
-test('a status of HTTP tells whether lines come again, in smaller parts, or never', async (t) => {
+test("the receiver's HTTP status decides whether log lines are retried, split into smaller batches, or dropped", async (t) => {
   let status = 204;
   const { url, bodies } = await receiverOf(t, (_, response) => {
     response.writeHead(status, { 'retry-after': '7' }).end('why');
@@ -150,7 +150,7 @@ test('a status of HTTP tells whether lines come again, in smaller parts, or neve
     [401, { state: 'again' }],
     [413, { state: 'less' }],
     [400, { state: 'done', refused: { count: 3, why: 'status 400: why' } }],
-    // Loki's operator has blocked them.
+    // Status 260 means that Loki's operator has blocked these lines.
     [260, { state: 'done', refused: { count: 3, why: 'why' } }],
   ];
   for (const [given, expected] of cases) {
@@ -168,7 +168,7 @@ test('a status of HTTP tells whether lines come again, in smaller parts, or neve
   t.like(await toLoki(targetOf('http://127.0.0.1:1')).send(LINES), { state: 'again' });
 });
 
-test('OTLP: a request has a resource for each run, and refused lines do not come again', async (t) => {
+test('an OTLP log request has one resource per container run, and rejected lines are not retried', async (t) => {
   let answer = Buffer.alloc(0);
   const { url, bodies } = await receiverOf(t, (_, response) => void response.end(answer));
   const destination = toOtlp(targetOf(url));
@@ -182,15 +182,15 @@ test('OTLP: a request has a resource for each run, and refused lines do not come
   const [body = Buffer.alloc(0)] = bodies;
   t.deepEqual(inside(body, 1, 2, 2, 5, 1).map(String), ['line 0', 'line 1', 'line 2']);
   t.true(inside(body, 1, 1, 1, 1).map(String).includes('k8s.pod.name'));
-  // partial_success: one rejected record, and why.
+  // A partial_success response with one rejected record and its reason.
   answer = Buffer.from([0x0a, 6, 0x08, 1, 0x12, 2, 0x6e, 0x6f]);
   t.deepEqual(await destination.send(LINES), { state: 'done', refused: { count: 1, why: 'no' } });
-  // 200 needs two bytes, which are no text.
+  // The count 200 needs a two-byte varint, which is not valid text.
   answer = Buffer.from([0x0a, 7, 0x08, 200, 1, 0x12, 2, 0x6e, 0x6f]);
   t.deepEqual(await destination.send(LINES), { state: 'done', refused: { count: 200, why: 'no' } });
 });
 
-test('the forward protocol: sent lines arrive, with a shared key and without; a wrong key is refused', async (t) => {
+test('the forward protocol delivers lines with and without a shared key, and rejects a wrong key', async (t) => {
   const taken: ReceivedEvent[] = [];
   const server = (sharedKey?: string) =>
     createForwardServer({
@@ -224,7 +224,7 @@ test('the forward protocol: sent lines arrive, with a shared key and without; a 
   }
 });
 
-test('a sender goes on where it was after a restart, waits when there is no answer, and loses nothing', async (t) => {
+test('the log sender resumes after a restart, waits while the receiver is down, and loses no lines', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-logs-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const hand = byHand();
