@@ -1,4 +1,7 @@
-/** Stories of real volume processes whose record is older than their bytes, or of an earlier release. process.test.ts plays them. */
+/**
+ * Scenarios with real volume processes in which the volume record is older than the data, or comes from an earlier
+ * release. process.test.ts runs them.
+ */
 import { execFile, execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,10 +16,10 @@ import { inWorld } from './one-world.ts';
 import { until, type VolumeNode, type VolumeWorld } from './process-world.ts';
 
 const MB = 2 ** 20;
-/** A volume with two copies and a snapshot, as the release 6e15595e has written it, with its record. */
+/** An archive of a volume with two copies and a snapshot, and of its record, as written by release 6e15595e. */
 const FIXTURE = fileURLToPath(new URL('../fixtures/volume-copies-1.tgz', import.meta.url));
 
-/** A volume whose copies have a `progress` file, a `floor` and an `origin`, with its record. */
+/** An archive of a volume and its record, in which the copies have a `progress` file, a `floor` and an `origin`. */
 const FIXTURE_WITH_PROOF = fileURLToPath(new URL('../fixtures/volume-copies-2.tgz', import.meta.url));
 
 const roomsOf = ({ nodes }: VolumeWorld): Rooms =>
@@ -30,14 +33,14 @@ function store(world: VolumeWorld, to: VolumeRecord): void {
   world.answer({ change: { id: to.id, revision: world.records.get(to.id)?.revision, to } });
 }
 
-/** What the leader does at regular times. */
+/** Runs the audit of a volume record that the leader runs periodically. */
 async function audit(world: VolumeWorld, id: string): Promise<void> {
   const record = (): VolumeRecord => world.records.get(id)!;
   await until('the reports', () => lateNodes(record(), roomsOf(world)).length === 0);
   store(world, corrected(record(), roomsOf(world), world.cluster)!);
 }
 
-/** Returns what the file held before. */
+/** Writes `text` to the file `day` in the volume, and returns the file's previous content. */
 async function exchange(node: VolumeNode, id: string, text: string): Promise<string> {
   const file = join(await node.publish(id), 'day');
   const before = existsSync(file) ? readFileSync(file, 'utf8') : '';
@@ -67,7 +70,7 @@ export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<vo
       t.is(await exchange(n1!, 'monday', ''), 'Monday');
 
       rmSync(n1!.path('volumes/copies/pvc-old'), { recursive: true });
-      // Any change of the record has the copy compared.
+      // Any change of the record triggers a comparison of the copy.
       store(world, world.records.get('pvc-old')!);
       await audit(world, 'pvc-old');
       t.like(world.records.get('pvc-old'), {
@@ -98,7 +101,7 @@ export const HISTORY_STORIES: Record<string, (t: ExecutionContext) => Promise<vo
       t.is(await exchange(n1!, 'pvc-proof', 'Tuesday'), 'Monday');
 
       await n2!.kill();
-      // A block that no mark vouches for, as when a backup reads the marks first.
+      // Changes a block without updating its region's mark, as happens when a backup reads the marks before the data.
       old.write('stray', old.length - MB / 2);
       rmSync(dataOn(n2!));
       writeFileSync(dataOn(n2!), old);

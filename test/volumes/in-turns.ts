@@ -1,6 +1,7 @@
 /**
- * One program that uses the same files through two folders in turns, and finds in each of them what it did in the other: `node in-turns.ts
- * FOLDER OTHER SEED STEPS`. For folders of two machines.
+ * A test program that accesses the same files alternately through two folders, and checks that each folder shows the
+ * changes made through the other.
+ * Usage: `node in-turns.ts FOLDER OTHER SEED STEPS`. The folders are meant to be the mounts of two machines.
  */
 import {
   appendFileSync,

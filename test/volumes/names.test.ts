@@ -1,4 +1,4 @@
-/** Volumes that name the same claim. */
+/** Tests of the names of volumes that refer to the same PersistentVolumeClaim. */
 import test from 'ava';
 import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
 
@@ -10,7 +10,7 @@ const ALL = [
   { id: 'pvc-4' },
 ];
 
-test('each volume is shown by a name that means it alone, and a name of several is refused', (t) => {
+test('uniqueName gives each volume an unambiguous name, and volumeNamed rejects a name that matches several volumes', (t) => {
   const names = ALL.map((one) => uniqueName(one, ALL));
   t.deepEqual(names, ['pvc-1', 'pvc-2', 'shop/data', 'pvc-4']);
   t.deepEqual(

@@ -1,4 +1,7 @@
-/** The processes of three nodes, on which the tests of a file follow each other: to start one costs more than most tests. */
+/**
+ * Test fixture: the volume processes of three nodes, which the tests of a file share one after another, because
+ * starting a process takes longer than most tests.
+ */
 import { readFileSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
 import { missingHere } from '#src/volumes/process/device.ts';
@@ -9,7 +12,7 @@ export const real = needs(missingHere() ?? 'root, FUSE and loop devices', missin
   serial: true,
 });
 
-/** Some containers have root without this capability (CAP_SYS_RESOURCE, linux/capability.h). */
+/** Whether this process has CAP_SYS_RESOURCE (linux/capability.h). In some containers root lacks this capability. */
 export const MAY_GROW =
   process.platform === 'linux' &&
   (BigInt(`0x${/CapEff:\s*(\w+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]}`) & (1n << 24n)) !== 0n;
@@ -23,8 +26,9 @@ const end = async (): Promise<void> => {
 test.after.always('the processes end', end);
 
 /**
- * A story with these nodes, of which all run. Its volumes have names of their own: what nobody names any more stays on its node for a while. Another
- * program may only take over in the last one, since a test cannot kill a process that it has not started.
+ * Runs a scenario on the named nodes, after starting those that are not running. Each scenario needs its own volume
+ * names, because a volume without a record stays on its node for a while. Only the last scenario may hand over to
+ * another program, since a test cannot kill a process that it has not started.
  */
 export async function inWorld(
   t: ExecutionContext,
@@ -37,7 +41,7 @@ export async function inWorld(
     await Promise.all(nodes.filter(({ isRunning }) => !isRunning).map((node) => node.start()));
     await story(...nodes);
   } catch (error) {
-    // The next one shall not fail for this.
+    // End the shared processes, so that this failure does not fail the next test too.
     await end();
     throw error;
   } finally {

@@ -1,4 +1,7 @@
-/** Volume processes as nodes start them, with a stand-in for the nodes: it keeps the records, and answers questions. */
+/**
+ * Test fixture: volume processes, started as nodes start them, and a fake of the nodes that stores the volume records
+ * and answers requests.
+ */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -67,16 +70,16 @@ export class VolumeNode {
   async start(): Promise<void> {
     this.process = spawn(process.execPath, [...SMALL_FLAGS, MAIN, 'volumes', this.directory], {
       stdio: ['ignore', 'ignore', 'pipe'],
-      // It has them from its node.
+      // In production the process gets these memory settings from its node.
       env: { ...MEMORY_SETTINGS, ...process.env },
     });
     this.process.stderr!.setEncoding('utf8').on('data', (text: string) => (this.said += text));
-    // Whoever was refused meanwhile would wait before the next attempt.
+    // Drop the old connection: a client that was refused in the meantime would back off before its next attempt.
     this.#calls.forget(this.path('kubelet/plugins/replicated.kontiki/csi.sock'));
     await this.connect();
   }
 
-  /** As a node does that starts while the process runs. */
+  /** Connects to the control socket, as a node does when it starts while the volume process is already running. */
   async connect(): Promise<void> {
     const path = join(this.directory, 'volumes', 'control.sock');
     const end = performance.now() + DEADLINE_MS;
@@ -115,7 +118,7 @@ export class VolumeNode {
     return (await this.#calls.call(path, `csi.v1.${method}`, request, DEADLINE_MS)) as T;
   }
 
-  /** Its node, for work with the content of volumes. */
+  /** The node's interface for operations on the content of volumes. */
   get content(): VolumeContent {
     const cluster = {
       mark: () => '',
@@ -139,7 +142,7 @@ export class VolumeNode {
     await this.call('Node/NodeStageVolume', request);
   }
 
-  /** Returns where a Pod finds it. */
+  /** Stages and publishes a volume, and returns the path at which a Pod finds it. */
   async publish(id: string, capability: object = { mount: { fsType: 'ext4' } }): Promise<string> {
     await this.stage(id, capability);
     const targetPath = this.path('pods', id);
@@ -158,11 +161,11 @@ export class VolumeNode {
     await this.call('Node/NodeUnstageVolume', { volumeId: id, stagingTargetPath: this.path('staging', id) });
   }
 
-  /** As in an upgrade. */
+  /** Replaces the volume process with a new one, as an upgrade does. */
   async replace(): Promise<void> {
     const ended = new Promise((resolve) => this.process.once('close', resolve));
     const { pid, world } = this;
-    // A node with a newer program, as it is.
+    // Uses the real node-side code, as a node with a newer program would.
     let running = pid;
     const volumeProcess = createVolumeProcess(this.directory, 'a newer release');
     const cluster: VolumesCluster = {
@@ -204,7 +207,7 @@ export class VolumeNode {
 
   get isRunning(): boolean {
     const { exitCode, signalCode, pid } = this.process;
-    // A successor is no child of this process.
+    // The process that took over is not a child of this test process.
     return (exitCode === null && signalCode === null) || (this.pid !== 0 && this.pid !== pid);
   }
 
@@ -245,7 +248,7 @@ export class VolumeNode {
   }
 }
 
-/** By the names of the nodes. */
+/** Returns certificates for the given nodes, keyed by node name. */
 export async function certificatesOf(...names: string[]): Promise<Map<string, Certificates>> {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });
@@ -266,7 +269,7 @@ export async function certificatesOf(...names: string[]): Promise<Map<string, Ce
 }
 
 export class VolumeWorld {
-  /** Its name tells `reap` whose mounts and devices they are. */
+  /** The temporary directory. Its name lets `reap` find the process that owns its mounts and devices. */
   readonly directory = mkdtempSync(join(tmpdir(), `${PREFIX}${process.pid}-`));
   readonly records = new Map<string, VolumeRecord>();
   readonly certificates = new Map<string, Certificates>();
@@ -278,7 +281,7 @@ export class VolumeWorld {
     return await VolumeWorld.startIn({}, ...names);
   }
 
-  /** `folders`: of nodes whose data does not lie beside that of the others. */
+  /** Starts the nodes. `folders` has the data folders of nodes that do not use the common directory. */
   static async startIn(folders: Readonly<Record<string, string>>, ...names: string[]): Promise<VolumeWorld> {
     const world = new VolumeWorld();
     for (const [name, certificates] of await certificatesOf(...names)) {
@@ -294,7 +297,7 @@ export class VolumeWorld {
     return world;
   }
 
-  /** `ID NODE` of the volumes that are attached to agents. */
+  /** The volumes that are attached to agents, each as `ID NODE`. */
   readonly attached = new Set<string>();
 
   mayOpen({ node, id }: { node: string; id: string }): { isAllowed: boolean } {
@@ -310,7 +313,10 @@ export class VolumeWorld {
     return Object.fromEntries(this.nodes.map(({ name, port }) => [name, `127.0.0.1:${port}`]));
   }
 
-  /** As keeper.ts does, which waits for a machine that is gone. */
+  /**
+   * Checks a shared volume's file server before its writer changes. Like keeper.ts, it waits for a machine that is
+   * unreachable.
+   */
   async askHome({ change }: { change?: { id: string; to: VolumeRecord } }): Promise<void> {
     const before = this.records.get(change?.id ?? '');
     const home = this.nodes.find(({ name }) => before?.shared === true && name === before.writer);
@@ -348,7 +354,7 @@ export class VolumeWorld {
     this.records.set(record.id, { ...record, revision: this.#revision++ });
   }
 
-  /** Returns what was still mounted, which a whole test has taken back. */
+  /** Ends all processes, and returns the paths that were still mounted. A test that ran to its end leaves none. */
   async end(): Promise<string[]> {
     const left = this.left();
     for (const node of this.nodes) {
@@ -359,7 +365,7 @@ export class VolumeWorld {
     return left;
   }
 
-  /** What is mounted now. */
+  /** Returns the current mount points under this fixture's directory. */
   left(): string[] {
     return mountPoints().flatMap(({ path }) => (path.startsWith(this.directory) ? [path] : []));
   }

@@ -1,4 +1,7 @@
-/** The process that carries the bytes of volumes, on real mounts and loop devices. shared-mounts.ts has those that several nodes use. */
+/**
+ * Tests of the volume process, which reads and writes the data of volumes, on real mounts and loop devices. The tests
+ * of shared volumes are in shared-mounts.ts.
+ */
 import { createHash } from 'node:crypto';
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import {
@@ -41,7 +44,7 @@ import { inFolders, MANY, sh, SHARED_STORIES } from './shared-mounts.ts';
 
 const machine = linuxMachine(createClock());
 const MB = 2 ** 20;
-/** The stand-in for the nodes lives in this process, and answers meanwhile. */
+/** Runs `sync` asynchronously, because the fake nodes run in this process and must answer requests in the meantime. */
 const sync = async (path: string): Promise<void> =>
   void (await promisify(execFile)('sync', [path], { timeout: 20_000 }));
 
@@ -51,7 +54,10 @@ const create = async (node: VolumeNode, name: string, copies: number, bytes = 64
   if (volume.volumeId !== name) throw new Error(`the volume is called ${volume.volumeId}`);
 };
 
-/** Of the main thread, and of those that read, write and sync files (proc_pid_stat(5), field 19). */
+/**
+ * Returns the nice values of the main thread and of the threads that read, write and sync files (proc_pid_stat(5),
+ * field 19).
+ */
 function prioritiesOf(pid: number): string[] {
   const threads = readdirSync(`/proc/${pid}/task`).map((id) => readFileSync(`/proc/${pid}/task/${id}/stat`, 'utf8'));
   return threads
@@ -59,7 +65,7 @@ function prioritiesOf(pid: number): string[] {
     .map((stat) => stat.slice(stat.lastIndexOf(')') + 2).split(' ')[16]!);
 }
 
-real('a process without volumes ends when its node says so', async (t) => {
+real('a volume process without volumes exits when its node tells it to', async (t) => {
   const world = await VolumeWorld.start('n1');
   t.teardown(() => world.end());
   const [node] = world.nodes;
@@ -68,7 +74,7 @@ real('a process without volumes ends when its node says so', async (t) => {
   t.is(await ended, 0);
 });
 
-real('an agent opens no volume on another node that it neither carries nor uses', async (t) => {
+real('an agent cannot open a volume on another node unless it has a copy of it or uses it', async (t) => {
   const world = await VolumeWorld.start('n1', 'agent1');
   const heard: string[] = [];
   const ignored = (): void => undefined;
@@ -92,7 +98,7 @@ real('an agent opens no volume on another node that it neither carries nor uses'
   await home.call('Controller/CreateVolume', { ...request, volumeCapabilities: [MANY] });
   writeFileSync(join(home.directory, 'greeting'), 'hello');
   await sh(await home.publish('files', MANY), `cp ${home.directory}/greeting .`);
-  // No writer has greeted this copy, so it would take any generation.
+  // No writer has connected to this copy yet, so the copy would accept any generation.
   await create(home, 'idle', 1);
   const idle = world.records.get('idle')!;
   world.answer({ change: { id: 'idle', revision: idle.revision, to: { ...idle, generation: 2 } } });
@@ -113,11 +119,11 @@ real('an agent opens no volume on another node that it neither carries nor uses'
   for (const node of [agent, home]) await node.withdraw('files');
 });
 
-real('a volume leaves its node although the file system is still mounted in a container of others', (t) =>
+real('a volume is unstaged from its node even though an unrelated container still has its file system mounted', (t) =>
   inWorld(t, ['n1'], async (node) => {
     await create(node!, 'held', 1);
     const path = await node!.publish('held');
-    // Where the host's mounts are private, a new mount namespace never hears of an unmount.
+    // When the host's mounts are private, an unmount does not propagate to a new mount namespace.
     const other = spawn('unshare', ['--mount', '--propagation', 'private', 'sh', '-c', 'echo there; exec sleep 100']);
     try {
       await new Promise((resolve) => other.stdout.once('data', resolve));
@@ -156,7 +162,7 @@ real(
     }),
 );
 
-real('a volume is made, mounted, written, grown and mounted again with its data', (t) =>
+real('a volume is created, mounted, written, expanded and mounted again with its data', (t) =>
   inWorld(t, ['n1'], async (node) => {
     await create(node!, 'grown', 1);
     const path = await node!.publish('grown');
@@ -169,7 +175,7 @@ real('a volume is made, mounted, written, grown and mounted again with its data'
     rmSync(join(path, 'full'));
     const used = (): number => statSync(node!.path('volumes/copies/grown/data')).blocks * 512;
     const usedBefore = used();
-    // Blocks are free when the journal has them, which may be a commit later.
+    // Blocks become free only once the journal has recorded them, which may take another commit.
     for (let look = 0; look < 10 && used() > usedBefore - 32 * MB; look += 1) {
       await sync(path);
       await trim(path);
@@ -189,7 +195,7 @@ real('a volume is made, mounted, written, grown and mounted again with its data'
   }),
 );
 
-real('a volume that nobody uses gets the copy that it lacks, and a Pod does not wait for that', (t) =>
+real('an unused volume gets its missing copy rebuilt, and a Pod does not have to wait for the rebuild', (t) =>
   inWorld(t, ['n1', 'n2'], async (n1, n2) => {
     await create(n1!, 'lacking', 1);
     writeFileSync(join(await n1!.publish('lacking'), 'a'), Buffer.alloc(8 * MB, 'kept'));
@@ -208,7 +214,7 @@ real('a volume that nobody uses gets the copy that it lacks, and a Pod does not 
     t.is(readFileSync(join(await n2!.publish('lacking'), 'a'), 'utf8').length, 8 * MB);
     await n2!.withdraw('lacking');
 
-    // This copy cannot become whole, since its node is gone.
+    // This copy can never get in sync, since its node is gone.
     const lost = [...one, { node: 'n1', state: 'behind' as const }];
     world.answer({
       change: { id: 'lacking', revision: record().revision, to: { ...record(), wanted: 2, copies: lost } },
@@ -220,7 +226,7 @@ real('a volume that nobody uses gets the copy that it lacks, and a Pod does not 
   }),
 );
 
-real('a block that is damaged on the disk comes from another copy, or is an error', (t) =>
+real('a block that is damaged on disk is read from another copy, or fails with EIO when there is none', (t) =>
   inWorld(t, ['n1', 'n2'], async (node) => {
     for (const copies of [1, 2]) {
       const id = `pvc-${copies}`;
@@ -248,7 +254,8 @@ real('a block that is damaged on the disk comes from another copy, or is an erro
       const path = join(await node!.publish(id), 'a');
       if (copies === 1) {
         t.throws(() => readFileSync(path), { code: 'EIO' });
-        // As ext4 does when such an error hits its journal. The writer goes on, and the volume is given up nevertheless.
+        // Remount read-only, as ext4 does when such an error hits its journal. The writer keeps running, but the volume
+        // must be unmounted anyway.
         await promisify(execFile)('mount', ['-o', 'remount,ro', node!.path('staging', id)]);
         await until('the unmount', () => node!.world.left().length === 0);
         await until('the reason', () => node!.said.includes('its file system refuses writes'));
@@ -262,7 +269,7 @@ real('a block that is damaged on the disk comes from another copy, or is an erro
 );
 
 real(
-  'a killed process answers with errors at once; the next one mounts the volume again, and says whose files are gone',
+  'after the volume process is killed, I/O fails at once; the next process remounts the volume and reports missing volume files',
   (t) =>
     inWorld(t, ['n1'], async (node) => {
       await create(node!, 'gone', 1);
@@ -290,7 +297,7 @@ real(
     }),
 );
 
-real('a volume that fails is unmounted, nothing can be written in its place, and it is mounted again on request', (t) =>
+real('a failed volume is unmounted, its mount point cannot be written to, and it is mounted again on request', (t) =>
   inWorld(t, ['n1'], async (node) => {
     await create(node!, 'failed', 1);
     const path = await node!.publish('failed');
@@ -302,7 +309,7 @@ real('a volume that fails is unmounted, nothing can be written in its place, and
     t.throws(() => mkdirSync(join(path, 'database'), { recursive: true }), { code: 'ENOTDIR' });
     t.is(readFileSync(join(await node!.publish('failed'), 'a'), 'utf8'), 'synced');
 
-    // What an earlier release has let a container write below the mount point.
+    // Simulates files that an earlier release allowed a container to write underneath the mount point.
     execFileSync('umount', [path]);
     writeFileSync(join(path, 'astray'), 'kept');
     await node!.withdraw('failed');
@@ -311,35 +318,38 @@ real('a volume that fails is unmounted, nothing can be written in its place, and
   }),
 );
 
-real('a file system that a full disk has made read-only is given up, and works again when there is room', async (t) => {
-  const world = await VolumeWorld.start('n1');
-  const [node] = world.nodes as [VolumeNode];
-  const disk = node.path('volumes/copies');
-  mkdirSync(disk, { recursive: true });
-  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'small', disk]);
-  t.teardown(async () => {
-    execFileSync('umount', ['-l', disk]);
-    await world.end();
-  });
-  await create(node, 'full', 1, 256 * MB);
-  const path = await node.publish('full');
-  writeFileSync(join(path, 'a'), 'synced');
-  await sync(join(path, 'a'));
-  t.throws(() => writeFileSync(join(disk, 'filler'), Buffer.alloc(40 * MB)), { code: 'ENOSPC' });
-  // Until the journal needs a block that the disk does not have.
-  const fill = 'for i in $(seq 2000); do mkdir $(seq -f "$i-%g" 50) && sync -f . || exit 0; done';
-  await promisify(execFile)('sh', ['-c', fill], { cwd: path, timeout: 60_000 });
-  await until('the unmount', () => !world.left().includes(path));
-  rmSync(join(disk, 'filler'));
-  await node.publish('full');
-  writeFileSync(join(path, 'b'), 'again');
-  await sync(join(path, 'b'));
-  t.is(readFileSync(join(path, 'a'), 'utf8'), 'synced');
-  await node.withdraw('full');
-});
+real(
+  'a volume that a full disk has made read-only is unmounted, and works again when there is free space',
+  async (t) => {
+    const world = await VolumeWorld.start('n1');
+    const [node] = world.nodes as [VolumeNode];
+    const disk = node.path('volumes/copies');
+    mkdirSync(disk, { recursive: true });
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=40m', 'small', disk]);
+    t.teardown(async () => {
+      execFileSync('umount', ['-l', disk]);
+      await world.end();
+    });
+    await create(node, 'full', 1, 256 * MB);
+    const path = await node.publish('full');
+    writeFileSync(join(path, 'a'), 'synced');
+    await sync(join(path, 'a'));
+    t.throws(() => writeFileSync(join(disk, 'filler'), Buffer.alloc(40 * MB)), { code: 'ENOSPC' });
+    // Creates folders until the journal needs a block for which the disk has no space.
+    const fill = 'for i in $(seq 2000); do mkdir $(seq -f "$i-%g" 50) && sync -f . || exit 0; done';
+    await promisify(execFile)('sh', ['-c', fill], { cwd: path, timeout: 60_000 });
+    await until('the unmount', () => !world.left().includes(path));
+    rmSync(join(disk, 'filler'));
+    await node.publish('full');
+    writeFileSync(join(path, 'b'), 'again');
+    await sync(join(path, 'b'));
+    t.is(readFileSync(join(path, 'a'), 'utf8'), 'synced');
+    await node.withdraw('full');
+  },
+);
 
 real(
-  'a process that does not end when the node is taken down is killed, also under another name of its folder',
+  'a volume process that does not exit when its node is taken down is killed, also when its folder is given by a symlink',
   async (t) => {
     const world = await VolumeWorld.start('n1');
     t.teardown(() => world.end());
@@ -366,7 +376,7 @@ real('a volume with two copies moves to another node, also when the first one is
     writeFileSync(join(there, 'a'), 'two');
     await sync(join(there, 'a'));
     await second!.kill();
-    // As the attacher does for a node that is lost.
+    // Detach the volume, as the CSI attacher does for a lost node.
     await first!.call('Controller/ControllerUnpublishVolume', { volumeId: 'moved', nodeId: 'n2' });
     t.is(readFileSync(join(await first!.publish('moved'), 'a'), 'utf8'), 'two');
     await first!.withdraw('moved');
@@ -374,7 +384,7 @@ real('a volume with two copies moves to another node, also when the first one is
   }),
 );
 
-real('of three copies two may be lost one after the other', (t) =>
+real('a volume with three copies keeps its data when two of them are lost one after the other', (t) =>
   inWorld(t, ['n1', 'n2', 'n3'], async (first, second, third) => {
     await create(first!, 'three', 3);
     const path = await first!.publish('three');
@@ -403,7 +413,7 @@ real('of three copies two may be lost one after the other', (t) =>
   }),
 );
 
-real('a copy that is lost holds up nobody for long, and is whole again after it has come back', (t) =>
+real('a lost volume copy delays writes only briefly, and gets back in sync after its node returns', (t) =>
   inWorld(t, ['n1', 'n2'], async (first, second) => {
     await create(first!, 'behind', 2);
     const path = await first!.publish('behind');
@@ -423,13 +433,13 @@ real('a copy that is lost holds up nobody for long, and is whole again after it 
   }),
 );
 
-real('a snapshot keeps its content while the volume changes, and new volumes begin with it', (t) =>
+real('a snapshot keeps its content while the volume changes, and new volumes can be restored from it', (t) =>
   inWorld(t, ['n1', 'n2', 'n3'], async (first, second, third) => {
     await create(first!, 'cut', 2);
     const path = await first!.publish('cut');
     writeFileSync(join(path, 'a'), Buffer.alloc(5 * MB, 'a'));
     writeFileSync(join(path, 'b'), 'one');
-    // The files were never synced, and the volume is written elsewhere.
+    // The files were never synced, and the volume's writer is on another node.
     const { nodes, bytes } = await third!.content.snapshot('cut', 's1');
     t.deepEqual([nodes?.toSorted(), bytes], [['n1', 'n2'], 64 * MB]);
     writeFileSync(join(path, 'a'), Buffer.alloc(5 * MB, 'x'));
@@ -466,11 +476,11 @@ real('a snapshot keeps its content while the volume changes, and new volumes beg
       ['s1'],
     );
     await first!.withdraw('cut');
-    // Nobody writes it: the process does it for this moment.
+    // The volume has no writer now, so the process becomes the writer just for the snapshot.
     await second!.content.snapshot('cut', 's3');
     t.is(await restore(second!, 's3', 'old-4'), 'xthree');
     t.is(second!.world.records.get('cut')!.writer, undefined);
-    // What an older snapshot needs of a dropped one moves there.
+    // Data of a deleted snapshot that an older snapshot still needs moves to the older one.
     const kept = (): number => readdirSync(first!.path('volumes/copies/cut/cuts')).length;
     await until('the dropped snapshot to go', () => kept() === 2);
     t.is(await restore(first!, 's1', 'old-5'), 'aone');
@@ -480,7 +490,7 @@ real('a snapshot keeps its content while the volume changes, and new volumes beg
 );
 
 real(
-  'copies that come later fetch the snapshots, also on an agent, and keep them when all earlier copies are gone',
+  'volume copies that are added later fetch the snapshots, also on an agent, and keep them when all earlier copies are gone',
   async (t) => {
     const world = await VolumeWorld.start('n1', 'agent1');
     t.teardown(() => world.end());
@@ -521,7 +531,7 @@ real(
   },
 );
 
-real('a node that loses the volume to another while it mounts it leaves nothing mounted', (t) =>
+real('a node that loses a volume to another node while mounting it leaves nothing mounted', (t) =>
   inWorld(t, ['n1'], async (node) => {
     await create(node!, 'raced', 1);
     const { world } = node!;
@@ -538,7 +548,7 @@ real('a node that loses the volume to another while it mounts it leaves nothing 
   }),
 );
 
-real('a copy whose files are made again does not pass off its new content as that of a snapshot', (t) =>
+real('a volume copy whose files were recreated does not serve its new content as the content of a snapshot', (t) =>
   inWorld(t, ['n1', 'n2'], async (first, second) => {
     await create(first!, 'anew', 2);
     writeFileSync(join(await first!.publish('anew'), 'a'), 'one');
@@ -557,64 +567,66 @@ real('a copy whose files are made again does not pass off its new content as tha
   }),
 );
 
-real('CSI: a snapshot outlives its volume, and a larger one begins with it; a clone needs none', (t) =>
-  inWorld(t, ['n1'], async (node) => {
-    await create(node!, 'source', 1);
-    writeFileSync(join(await node!.publish('source'), 'a'), 'kept');
-    const taken = { sourceVolumeId: 'source', name: 'snapshot-1' };
-    const { snapshot } = await node!.call<{ snapshot: { snapshotId: string } }>('Controller/CreateSnapshot', taken);
-    t.like(snapshot, {
-      snapshotId: 'source@snapshot-1',
-      sourceVolumeId: 'source',
-      sizeBytes: 64 * MB,
-      readyToUse: true,
-    });
-    t.deepEqual(await node!.call('Controller/CreateSnapshot', taken), { snapshot });
-    const { snapshotId } = snapshot;
-    t.like(await node!.call('Controller/ListSnapshots', { snapshotId }), { entries: [{ snapshot }] });
-    const begin = async (name: string, volumeContentSource: object, requiredBytes: number): Promise<string> => {
-      const request = { name, capacityRange: { requiredBytes }, parameters: { copies: '1' }, volumeContentSource };
+real(
+  'CSI: a snapshot outlives its volume, a larger volume can be restored from it, and a clone needs no snapshot',
+  (t) =>
+    inWorld(t, ['n1'], async (node) => {
+      await create(node!, 'source', 1);
+      writeFileSync(join(await node!.publish('source'), 'a'), 'kept');
+      const taken = { sourceVolumeId: 'source', name: 'snapshot-1' };
+      const { snapshot } = await node!.call<{ snapshot: { snapshotId: string } }>('Controller/CreateSnapshot', taken);
+      t.like(snapshot, {
+        snapshotId: 'source@snapshot-1',
+        sourceVolumeId: 'source',
+        sizeBytes: 64 * MB,
+        readyToUse: true,
+      });
+      t.deepEqual(await node!.call('Controller/CreateSnapshot', taken), { snapshot });
+      const { snapshotId } = snapshot;
+      t.like(await node!.call('Controller/ListSnapshots', { snapshotId }), { entries: [{ snapshot }] });
+      const begin = async (name: string, volumeContentSource: object, requiredBytes: number): Promise<string> => {
+        const request = { name, capacityRange: { requiredBytes }, parameters: { copies: '1' }, volumeContentSource };
+        await node!.call('Controller/CreateVolume', request);
+        const path = await node!.publish(name);
+        const text =
+          readFileSync(join(path, 'a'), 'utf8') + String(statfsSync(path).blocks * statfsSync(path).bsize > 100 * MB);
+        await node!.withdraw(name);
+        return text;
+      };
+      t.is(await begin('clone', { volume: { volumeId: 'source' } }, 64 * MB), 'keptfalse');
+      t.deepEqual(
+        node!.world.records.get('source')!.snapshots.map(({ id }) => id),
+        ['snapshot-1'],
+      );
+      await node!.withdraw('source');
+      await node!.call('Controller/DeleteVolume', { volumeId: 'source' });
+      t.is(await begin('restored', { snapshot: { snapshotId } }, 128 * MB), 'kepttrue');
+      const small = begin('small', { snapshot: { snapshotId } }, 32 * MB);
+      t.regex((await t.throwsAsync(small)).message, /INVALID_ARGUMENT.*33554432 bytes cannot begin with/);
+      const block = { block: {} };
+      await create(node!, 'raw', 1);
+      // The test does not sync this write. Only the snapshot does.
+      execFileSync('dd', [`of=${await node!.publish('raw', block)}`, 'bs=4096', 'conv=notrunc'], {
+        input: 'r'.repeat(4096),
+      });
+      const ofRaw = { sourceVolumeId: 'raw', name: 'snapshot-2' };
+      const raw = await node!.call<{ snapshot: { snapshotId: string } }>('Controller/CreateSnapshot', ofRaw);
+      const request = { name: 'raw-2', parameters: { copies: '1' }, volumeContentSource: { snapshot: raw.snapshot } };
       await node!.call('Controller/CreateVolume', request);
-      const path = await node!.publish(name);
-      const text =
-        readFileSync(join(path, 'a'), 'utf8') + String(statfsSync(path).blocks * statfsSync(path).bsize > 100 * MB);
-      await node!.withdraw(name);
-      return text;
-    };
-    t.is(await begin('clone', { volume: { volumeId: 'source' } }, 64 * MB), 'keptfalse');
-    t.deepEqual(
-      node!.world.records.get('source')!.snapshots.map(({ id }) => id),
-      ['snapshot-1'],
-    );
-    await node!.withdraw('source');
-    await node!.call('Controller/DeleteVolume', { volumeId: 'source' });
-    t.is(await begin('restored', { snapshot: { snapshotId } }, 128 * MB), 'kepttrue');
-    const small = begin('small', { snapshot: { snapshotId } }, 32 * MB);
-    t.regex((await t.throwsAsync(small)).message, /INVALID_ARGUMENT.*33554432 bytes cannot begin with/);
-    const block = { block: {} };
-    await create(node!, 'raw', 1);
-    // Nothing is synced but by the snapshot.
-    execFileSync('dd', [`of=${await node!.publish('raw', block)}`, 'bs=4096', 'conv=notrunc'], {
-      input: 'r'.repeat(4096),
-    });
-    const ofRaw = { sourceVolumeId: 'raw', name: 'snapshot-2' };
-    const raw = await node!.call<{ snapshot: { snapshotId: string } }>('Controller/CreateSnapshot', ofRaw);
-    const request = { name: 'raw-2', parameters: { copies: '1' }, volumeContentSource: { snapshot: raw.snapshot } };
-    await node!.call('Controller/CreateVolume', request);
-    const device = await node!.publish('raw-2', block);
-    t.is(execFileSync('head', ['-c', '4097', device], { encoding: 'latin1' }), `${'r'.repeat(4096)}\0`);
-    for (const id of ['raw', 'raw-2']) await node!.withdraw(id);
-    await node!.call('Controller/DeleteSnapshot', { snapshotId });
-    t.false(node!.world.records.has('source'));
-    await node!.call('Controller/DeleteSnapshot', { snapshotId });
-    await node!.call('Controller/DeleteVolume', { volumeId: 'source' });
-  }),
+      const device = await node!.publish('raw-2', block);
+      t.is(execFileSync('head', ['-c', '4097', device], { encoding: 'latin1' }), `${'r'.repeat(4096)}\0`);
+      for (const id of ['raw', 'raw-2']) await node!.withdraw(id);
+      await node!.call('Controller/DeleteSnapshot', { snapshotId });
+      t.false(node!.world.records.has('source'));
+      await node!.call('Controller/DeleteSnapshot', { snapshotId });
+      await node!.call('Controller/DeleteVolume', { volumeId: 'source' });
+    }),
 );
 
 for (const [title, play] of Object.entries({ ...HISTORY_STORIES, ...SHARED_STORIES })) real(title, play);
 
 real(
-  'another program takes over without a gap, also for files that several nodes use and for who waits for a lock',
+  'a new volume process takes over without interrupting I/O, also for shared volumes and for programs that wait for a lock',
   (t) =>
     inFolders(t, ['common', 'n1', 'n2'], async (nodes, [one = '', two = '']) => {
       const [node] = nodes;
@@ -653,14 +665,15 @@ real(
     }),
 );
 
-test('the data of a write stays as it is until it is freed, whatever is freed and read meanwhile', (t) => {
+test('RequestMemory keeps the data of a write intact until it is freed, whatever else is freed or read in the meantime', (t) => {
   const memory = new RequestMemory();
   const lent = new Map<number, Buffer>();
   let seed = 7;
   let place = memory.place();
   const chance = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below;
   for (let request = 1; request < 2000; request += 1) {
-    // The next place was given before this one is freed, as Node does it.
+    // The buffer for the next read was handed out before these requests are freed, which is the order that Node.js
+    // uses.
     for (const old of lent.keys()) {
       if (chance(3) === 0) break;
       const data = lent.get(old)!;
@@ -677,7 +690,7 @@ test('the data of a write stays as it is until it is freed, whatever is freed an
   return t.pass();
 });
 
-test('what was read stays as it is until the kernel has it, and the memory of others is left alone', async (t) => {
+test('a read buffer stays intact until the kernel has received it, and buffers that belong to others are not reused', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-reads-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const files = await CopyFiles.open(machine, folder, MB);
@@ -706,7 +719,7 @@ test('what was read stays as it is until the kernel has it, and the memory of ot
   return t.true(memories.size < 100, `${memories.size} memories for 300 reads`);
 });
 
-test('a copy that the records name no more is kept for a day, and used again when they name it', async (t) => {
+test('a volume copy that was removed from the record is kept for a day, and is reused when the record lists it again', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-removed-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const removed = new RemovedCopies(machine.disk, folder);
@@ -729,7 +742,7 @@ test('a copy that the records name no more is kept for a day, and used again whe
   await make('a', 'one');
   await removed.add('a', 0);
   t.deepEqual(readdirSync(join(folder, 'copies')), []);
-  // A copy that was being filled does not take its place.
+  // A copy that was still being filled does not replace the retained copy.
   await make('a', 'new', 0);
   await removed.add('a', 0);
   t.true(await take('a', 3));
@@ -758,7 +771,7 @@ test('a copy that the records name no more is kept for a day, and used again whe
   t.deepEqual(readdirSync(join(folder, 'removed')), []);
 });
 
-test('processes whose messages have another form are not spoken to, and the log says why', async (t) => {
+test('a volume process does not talk to a peer with a different protocol version, and logs the reason', async (t) => {
   const [one, two] = [...(await certificatesOf('n1', 'n2')).values()];
   const said: string[] = [];
   const received: string[] = [];
@@ -779,7 +792,7 @@ test('processes whose messages have another form are not spoken to, and the log 
   const writer = new Links(machine, events);
   t.teardown(() => [home, writer].forEach((links) => links.close()));
   const port = await home.listen(one!, 0);
-  // The first release with replicated volumes names no protocol, and means another thing by the same bytes.
+  // The first release with replicated volumes announces no protocol, and interprets the same bytes differently.
   const older = connect({ ...two!, port, host: '127.0.0.1', checkServerIdentity: () => undefined });
   older.resume().on('error', ignored);
   await until('the end of an older link', () => older.closed);

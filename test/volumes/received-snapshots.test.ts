@@ -1,4 +1,7 @@
-/** Snapshots that a copy has fetched: their content, whatever is deleted, interrupted or damaged around them. */
+/**
+ * Tests that snapshots which a volume copy has fetched keep their content despite deletions, interrupted transfers and
+ * damage.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -11,7 +14,7 @@ import { ReceivedSnapshots } from '#src/volumes/process/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
 const MB = 1024 ** 2;
-/** A letter for each region; `.`: zeros. */
+/** Returns a region filled with `letter`, or with zeros for `.`. */
 const regionOf = (letter: string): Buffer => Buffer.alloc(MB, letter === '.' ? 0 : letter);
 const recordWith = (revision: number, ...ids: string[]): VolumeRecord =>
   ({ revision, snapshots: ids.map((id) => ({ id })) }) as VolumeRecord;
@@ -20,7 +23,7 @@ async function open(t: ExecutionContext) {
   const folder = mkdtempSync(join(tmpdir(), 'kt-received-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const snapshots = await ReceivedSnapshots.open(volumeDisk, folder, (message) => t.fail(message));
-  /** The name of a snapshot is its content. */
+  /** Receives a snapshot. The letters of its name are the content of its regions. */
   const receive = (name: string, mark: number, after?: () => void): Promise<void> =>
     snapshots.receive({ name, mark, bytes: 4 * MB, revision: 5 }, async function* (older = '....') {
       for (const [region, letter] of name.split('').entries())
@@ -36,7 +39,7 @@ async function applied(to: string, content: AsyncIterable<Piece>): Promise<strin
   return [0, 1, 2, 3].map((region) => String.fromCharCode(image[region * MB + 5]! || 46)).join('');
 }
 
-test('each has its content, and its differences from an older one, also after that is deleted', async (t) => {
+test('a received snapshot returns its content and its differences from an older one, also after the older one is deleted', async (t) => {
   const { snapshots, receive } = await open(t);
   await receive('ab.c', 1);
   await receive('a.dx', 2);
@@ -50,7 +53,7 @@ test('each has its content, and its differences from an older one, also after th
   t.is(await applied('ab.c', snapshots.read('a.dx', 'ab.c')), 'a.dx');
 });
 
-test('a transfer that breaks off, or loses its base, leaves nothing; damage is an error', async (t) => {
+test('a snapshot transfer that is interrupted or loses its base snapshot leaves no files, and reading damaged data fails', async (t) => {
   const { folder, snapshots, receive } = await open(t);
   await receive('abcd', 1);
   await t.throwsAsync(
@@ -74,7 +77,7 @@ test('a transfer that breaks off, or loses its base, leaves nothing; damage is a
   );
 });
 
-test('the files of the first release that fetches snapshots open whole', async (t) => {
+test('received snapshots that were written by the first release with this feature are read completely', async (t) => {
   const { folder } = await open(t);
   const fixture = fileURLToPath(new URL('../fixtures/received-snapshots-1.tgz', import.meta.url));
   execFileSync('tar', ['-xzf', fixture, '-C', folder]);

@@ -1,4 +1,7 @@
-/** Volumes that several nodes use at once, on real mounts: the last tests of process.test.ts, since their homes go on for half a minute. */
+/**
+ * Scenarios for shared volumes on real mounts. They run last in process.test.ts, since their file servers keep running
+ * for half a minute.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -16,13 +19,16 @@ import { until, type VolumeNode } from './process-world.ts';
 
 export const MANY = { mount: { fsType: 'ext4' }, accessMode: { mode: 5 } };
 
-/** The folder is entered by the shell: whoever starts a program waits until it has entered its own, and this process has to answer. */
+/**
+ * Runs a shell script in a folder. The shell changes into the folder itself: spawning with `cwd` would block this
+ * process until the child has entered it, and this process must keep answering requests.
+ */
 export async function sh(folder: string, script: string): Promise<string> {
   const child = await promisify(execFile)('sh', ['-c', `cd ${folder} && { ${script}\n}`], { timeout: 60_000 });
   return child.stdout.trim();
 }
 
-/** A volume of two copies that all these nodes use. */
+/** Runs a scenario with a shared volume that has two copies and is mounted on all the named nodes. */
 export const inFolders = (
   t: ExecutionContext,
   [id, ...names]: [string, ...string[]],
@@ -37,7 +43,7 @@ export const inFolders = (
     for (const node of nodes) await node.withdraw(id);
   });
 
-/** The test plays the home. */
+/** Mounts a shared volume without a file server. The test acts as the file server. */
 async function mountWithoutHome(folder: string): Promise<SharedMount> {
   const machine = createSharesMachine();
   const connection = await machine.mountFuse(folder, []);
@@ -46,18 +52,21 @@ async function mountWithoutHome(folder: string): Promise<SharedMount> {
   return mount;
 }
 
-/** From the first flag on that is for the process of a home. */
+/** Returns the command line of a file server process, starting at its `--home` flag. */
 function argumentsOf(pid: string): string {
   try {
     const line = readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
     return line.slice(line.indexOf('--home'));
   } catch {
-    // It has ended.
+    // The process has exited.
     return '';
   }
 }
 
-/** Whether the other node gets a lock: while F_OFD_SETLK holds it, after the close of other descriptors, after the last, and a process's own. */
+/**
+ * A Python script that prints whether the other node sees a file as locked: while F_OFD_SETLK holds the lock, after
+ * other descriptors are closed, after the last one is closed, and under a process-owned lock.
+ */
 const LOCKS_OF_OPEN_FILES = `
 import fcntl, os, struct, sys, time
 def lock(fd): fcntl.fcntl(fd, 37, struct.pack('hhqqi4x', fcntl.F_WRLCK, 0, 0, 0, 0))
@@ -95,7 +104,8 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const program = fileURLToPath(new URL('in-turns.ts', import.meta.url));
       await t.throwsAsync(sh(one, 'mkdir turns; rm turns/$(printf "%0256d" 1)'), { message: /File name too long/ });
       await promisify(execFile)(process.execPath, [program, `${one}/turns`, `${two}/turns`, '1', '200']);
-      // Closed there, seen here, though this kernel has the old content.
+      // A file that is closed on one node shows its new content on the other, even though that kernel has cached the
+      // old content.
       for (const text of ['aaaa', 'bbbb', 'cccc']) {
         await sh(one, `printf ${text} > same`);
         t.is(await sh(two, 'cat same'), text);
@@ -105,7 +115,8 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       await held;
       t.is(await sh(one, `python3 - ${two} <<'END'\n${LOCKS_OF_OPEN_FILES}\nEND`), 'taken taken free taken');
       await t.throwsAsync(sh(two, 'dd if=/dev/zero of=full bs=1M count=100'), { message: /No space left on device/ });
-      // It grows while it is used, also where its file system has to be mounted anew for that, and a container that began before still has it.
+      // The volume grows while in use, even when its file system must be remounted for that and a container that
+      // started earlier still has it mounted.
       const [node] = nodes;
       await sh(two, 'truncate -s -1M full');
       const container = spawn('unshare', [
@@ -124,7 +135,8 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       await sh(two, 'until [ -s busy ]; do sleep 0.05; done');
       const small = node!.world.records.get('files')!;
       node!.world.answer({ change: { id: 'files', revision: small.revision, to: { ...small, bytes: 2 ** 26 } } });
-      // A file that fills the volume before would take the room of the lines.
+      // Wait until the volume has grown. A large file written before that would use up the space that the appended
+      // lines need.
       await sh(two, 'until [ $(df --output=size -m . | tail -n 1) -gt 45 ]; do sleep 0.2; done');
       await sh(two, 'dd if=/dev/zero of=full bs=1M count=40; rm full');
       t.is(await writing, '50');
@@ -143,7 +155,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       await t.throwsAsync(sh(strict, 'cp /bin/true . && ./true'), { message: /Permission denied/ });
       t.regex(await sh('/', `grep ' ${strict} ' /proc/mounts`), /sync,noexec,noatime/);
       await node!.withdraw('strict');
-      // The home goes on without Pods of its own.
+      // The file server keeps running although its own node has no Pod left.
       await nodes[0]!.withdraw('files');
       t.is(await sh(two, 'cat room; echo more >> room; cat room'), 'enough\nenough\nmore');
       t.is(await sh(await nodes[0]!.publish('files', MANY), 'cat room'), 'enough\nmore');
@@ -178,7 +190,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const looking = promisify(execFile)('stat', ['-c', '%a', folder]);
       const request = requestIn(await until('a request', () => asked.get(FRAME.REQUEST)));
       for (let minute = 1; minute <= 10; minute += 1) {
-        // The link breaks in between.
+        // The link breaks halfway through.
         if (minute === 5) mount.disconnect(startMs + minute * 60_000);
         mount.receive(frame(FRAME.WAIT), startMs + minute * 60_000);
         mount.tick(startMs + minute * 60_000 + 50_000);
@@ -258,7 +270,7 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       try {
         process.kill(Number(pid), 'SIGCONT');
       } catch (error) {
-        // The node may have ended it already, with its disk.
+        // The node may already have ended this process, together with its disk.
         if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
       }
       t.is(await sh(await publishing, 'echo here > file; sync file; cat file'), 'here');
@@ -272,10 +284,10 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       const script = `exec 4>>lines; flock 4; for i in $(seq 40); do echo $i >&4 && sync lines && echo $i; sleep 0.05; done`;
       const writing = sh(folder, script);
       await sh(folder, 'until [ "$(wc -l < lines)" -gt 5 ]; do sleep 0.05; done; echo two > written');
-      // The home has it, and had no time to sync it.
+      // The file server has received the write, but has had no time to sync it.
       t.is(await sh(third, 'cat written'), 'two');
       await home!.kill();
-      // The third machine has no copy, and had no link to the next home.
+      // The third machine has no copy, and had no link to the next file server.
       t.deepEqual(await Promise.all([folder, third].map((where) => sh(where, 'cat synced'))), ['one', 'one']);
       await t.throwsAsync(sh(folder, 'sync written'), { message: /Input\/output error|No such file/ });
       const acknowledged = (await writing).split('\n');
@@ -288,7 +300,8 @@ export const SHARED_STORIES: Record<string, (t: ExecutionContext) => Promise<voi
       await home!.start();
       const again = home!.path('pods', 'many/synced');
       t.is(await sh('/', `until [ -e ${again} ]; do sleep 0.1; done; cat ${again}`), 'one');
-      // The next home is cut off, and lives: others go on without it, and it finds them afterwards.
+      // The next file server is cut off but stays alive. The other nodes continue without it, and it reconnects to them
+      // afterwards.
       const { records } = home!.world;
       await until('two whole copies', () => records.get('many')!.copies.every(({ state }) => state === 'whole'));
       next!.process.kill('SIGSTOP');

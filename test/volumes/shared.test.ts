@@ -1,4 +1,7 @@
-/** Volumes that several nodes use at once: their locks, and the home's answers, without a file system. shared-mounts.ts has real mounts. */
+/**
+ * Tests of shared volumes without a file system: their locks and the file server's responses. The tests on real mounts
+ * are in shared-mounts.ts.
+ */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { FileError } from '#src/base/ports/home-file-system.ts';
@@ -40,10 +43,10 @@ const step = fc.record({
   length: fc.nat(BYTES),
 });
 
-test('locks of fcntl: each byte has its owners, as if every byte had a lock of its own', (t) => {
+test('fcntl range locks behave like a model in which every byte has its own lock', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-      /** By byte: who has it, and whether alone. */
+      /** The model: for each byte, its lock holders and whether each holds it exclusively. */
       const model = Array.from({ length: BYTES }, () => new Map<string, boolean>());
       const waiting = new Map<string, Lock>();
       const give = ({ client, owner, start, end, isExclusive }: Lock): void => {
@@ -88,7 +91,7 @@ test('locks of fcntl: each byte has its owners, as if every byte had a lock of i
   t.pass();
 });
 
-test('locks: who would wait for somebody who waits for it hears of the deadlock; a flock is given back before another is waited for', (t) => {
+test('LockTable reports a deadlock to a circular waiter, and releases a flock before its holder waits for another', (t) => {
   const granted: string[] = [];
   const locks = new LockTable((ticket) => granted.push(ticket));
   const lock = (client: string, file: bigint, kind: Lock['kind'] = 'fcntl', isExclusive = true): Lock => ({
@@ -114,7 +117,9 @@ test('locks: who would wait for somebody who waits for it hears of the deadlock;
 
 // ── the home ──────────────────────────────────────────────────────────────────────────────────
 
-/** A home whose files note what they are asked, with the machines that talk to it. */
+/**
+ * Builds a file server whose fake files record the operations on them, with helpers that act as its client machines.
+ */
 function createHome(
   hasGrace = false,
   limits: Limits = LIMITS,
@@ -123,7 +128,7 @@ function createHome(
   done: string[];
   ask: (client: string, unique: number, operation: number, body?: Buffer, nowMs?: number) => number[];
   hello: (client: string, session: string, more?: object) => object;
-  /** The kinds of frames that this machine got since the last question. */
+  /** Returns the kinds of frames that this client has received since the last request. */
   heard: (client: string) => number[];
   last: () => Buffer;
 } {
@@ -153,7 +158,7 @@ function createHome(
     done,
     heard: (client) => answers.filter((one) => one.client === client).map((one) => one.frame[0]!),
     last: () => answers.at(-1)!.frame,
-    /** Returns the error numbers that are answered meanwhile. */
+    /** Sends a request, and returns the error numbers of all responses that it triggers. */
     ask(client, unique, operation, body = Buffer.alloc(48), nowMs = 0) {
       const request = Buffer.alloc(IN_HEAD);
       request.writeUInt32LE(operation, 4);
@@ -181,7 +186,7 @@ function lockOf(owner: number, type: number): Buffer {
   return body;
 }
 
-test('home: what was done before a link broke is not done again, and a machine that is gone loses what it had', (t) => {
+test('file server: a request that is resent after a broken link is not run twice, and a client that is gone loses its locks', (t) => {
   const { home, done, ask, hello } = createHome();
   t.deepEqual(ask('n1', 2, OP.MKDIR), [], 'it has to say hello first');
   hello('n1', 's');
@@ -204,7 +209,7 @@ test('home: what was done before a link broke is not done again, and a machine t
   t.like(hello('n1', 's', { locks: [lock] }), { lost: ['5'] }, 'it hears that its lock is gone');
 });
 
-test('home: the next one gives back the locks of before, and others only when all had time to name theirs', (t) => {
+test('file server: a successor restores earlier locks, and grants new ones only after the grace period for reclaiming them', (t) => {
   const { home, ask, hello } = createHome(true);
   hello('n2', 'b');
   t.deepEqual(ask('n2', 2, OP.SETLK, lockOf(1, LOCK.EXCLUSIVE), 10), []);
@@ -217,7 +222,7 @@ test('home: the next one gives back the locks of before, and others only when al
   t.deepEqual(ask('n1', 4, OP.SETLK, lockOf(1, LOCK.NONE), GRACE_MS), [0, 0], 'whoever waited has it now');
 });
 
-test('home: a change waits until other machines have let go of what they know, or cannot rely on it any more', (t) => {
+test('file server: a change waits until other clients have given up their cache leases, or those leases have expired', (t) => {
   const { home, ask, hello, heard } = createHome();
   const recalled = (client: string): void => home.receive(client, frame(FRAME.RECALLED, bytesOf([5n])), 0);
   for (const client of ['n1', 'n2']) hello(client, client, { remembers: true });
@@ -230,7 +235,7 @@ test('home: a change waits until other machines have let go of what they know, o
   recalled('n1');
   t.deepEqual(heard('n2'), [FRAME.KNOWN]);
   t.deepEqual(ask('n2', 4, OP.SETATTR), [0], 'nobody else knows it');
-  // n1 is gone without a word.
+  // n1 disappears without closing its session.
   home.tick(1000);
   t.deepEqual(ask('n1', 6, OP.GETATTR), [0]);
   t.deepEqual(ask('n2', 6, OP.SETATTR), []);
@@ -240,14 +245,14 @@ test('home: a change waits until other machines have let go of what they know, o
   t.deepEqual(heard('n2').length, 1);
 });
 
-/** WRITE, as a machine sends it that is, or was, alone with the file. */
+/** Returns the body of a WRITE from a client that is, or was, the only user of the file. */
 function earlyWrite(): Buffer {
   const body = Buffer.alloc(48);
   body.writeUInt32LE(1, EARLY_AT);
   return body;
 }
 
-test('home: the next one waits for what programs had written and closed before it lets others see the file', (t) => {
+test('file server: a successor waits for writes to a file that was already closed before it lets other clients open the file', (t) => {
   const { home, done, ask, hello } = createHome(true);
   const trust = (client: string): void => home.receive(client, frame(FRAME.TRUST, Buffer.alloc(8)), 0);
   hello('n2', 'b', { remembers: true, others: ['n1'] });
@@ -260,7 +265,7 @@ test('home: the next one waits for what programs had written and closed before i
   t.deepEqual(ask('n2', 4, OP.GETATTR), [0]);
 });
 
-test('home: what a machine wrote before it was silent does not replace what others have written since', (t) => {
+test('file server: delayed writes of a client that was unresponsive do not overwrite what others have written since', (t) => {
   const { home, done, ask, hello } = createHome(true);
   hello('n2', 'b', { others: ['n1', 'n3'] });
   t.deepEqual(ask('n2', 2, OP.WRITE), []);
@@ -272,7 +277,7 @@ test('home: what a machine wrote before it was silent does not replace what othe
   t.deepEqual(ask('n1', 6, OP.WRITE, earlyWrite(), GRACE_MS), [0]);
 });
 
-test('home: an error of the disk is told only when no other home has taken over meanwhile', (t) => {
+test('file server: a disk error is reported only after a delay in which another file server could take over', (t) => {
   const { home, ask, hello, heard } = createHome();
   hello('n1', 'a');
   t.deepEqual(ask('n1', 2, OP.STATFS), []);
@@ -282,7 +287,7 @@ test('home: an error of the disk is told only when no other home has taken over 
   t.deepEqual(heard('n1'), [FRAME.ANSWER]);
 });
 
-test('home: who writes a file alone is asked for it before others hear of it', (t) => {
+test("file server: the lease of a file's only writer is recalled before another client may read the file", (t) => {
   const { home, ask, hello, heard, last } = createHome();
   for (const client of ['n1', 'n2']) hello(client, client, { remembers: true });
   const toWrite = Buffer.alloc(8);
@@ -292,7 +297,7 @@ test('home: who writes a file alone is asked for it before others hear of it', (
   t.true(isAlone());
   t.deepEqual(ask('n2', 2, OP.READ), []);
   t.deepEqual(heard('n1'), [FRAME.RECALL]);
-  // What it has written is on the link before its word.
+  // The client's writes arrive on the link before its confirmation of the recall.
   t.deepEqual(ask('n1', 4, OP.WRITE), [0]);
   home.receive('n1', frame(FRAME.RECALLED, bytesOf([5n])), 0);
   t.is(heard('n2').length, 1);
@@ -320,7 +325,7 @@ test('leases: two requests that wait for one file share a recall, so no late con
   );
 });
 
-test('home: the next one also waits for the writes of a machine that has said hello before anyone named it', (t) => {
+test('file server: a successor also waits for the writes of a client that connected before any other client named it', (t) => {
   const { home, ask, hello } = createHome(true);
   const renew = (client: string): void => home.receive(client, frame(FRAME.TRUST, Buffer.alloc(8)), 0);
   hello('n1', 's', { remembers: true });
@@ -331,7 +336,7 @@ test('home: the next one also waits for the writes of a machine that has said he
   t.deepEqual(ask('n2', 2, OP.OPEN), [0]);
 });
 
-test('home: a lock that is taken again during the grace period does not make the locks of later machines lost', (t) => {
+test('file server: a lock that is taken again during the grace period does not make clients that reconnect later lose theirs', (t) => {
   const { ask, hello } = createHome(true);
   const lock = { owner: '1', node: '5', kind: 'fcntl', isExclusive: false, start: 0, pid: 1 };
   hello('n1', 's', { locks: [lock] });
@@ -339,7 +344,7 @@ test('home: a lock that is taken again during the grace period does not make the
   t.like(hello('n2', 'other', { locks: [{ ...lock, kind: 'flock', isExclusive: true }] }), { lost: [] });
 });
 
-test('a machine records a lock that is granted before the response to the downgrade that made way for it', (t) => {
+test('a client records a lock that is granted before the response to the downgrade that made it possible', (t) => {
   const held = new OpenState();
   held.locked(5n, lockOf(1, LOCK.EXCLUSIVE));
   held.locked(5n, lockOf(2, LOCK.SHARED));
@@ -347,7 +352,7 @@ test('a machine records a lock that is granted before the response to the downgr
   t.deepEqual(held.all.locks.map(({ owner }) => owner).toSorted(), ['1', '2']);
 });
 
-test('a mount that has given up its link keeps looking for a home when a late welcome arrives', (t) => {
+test('a mount that has given up its link keeps looking for a file server when a late welcome arrives', (t) => {
   const clock = createWorld().clock();
   const device = new FuseDevice({
     forget: () => undefined,
@@ -366,14 +371,14 @@ test('a mount that has given up its link keeps looking for a home when a late we
   t.true(mount.hasHome);
 });
 
-test('home: with too many leases, a recall follows the response that grants its lease', (t) => {
+test('file server: with too many leases, a recall follows the response that grants its lease', (t) => {
   const { ask, hello, heard } = createHome(false, { ...LIMITS, leases: 0 });
   hello('n1', 's', { remembers: true });
   ask('n1', 2, OP.GETATTR);
   t.deepEqual(heard('n1'), [FRAME.KNOWN, FRAME.RECALL]);
 });
 
-test('many changed files are synced at once; those that changed meanwhile are lost with their home, and it is said once', (t) => {
+test('many changed files are synced together, and a file changed during that sync reports EIO once when its file server is lost', (t) => {
   const unsynced = new Unsynced();
   for (let node = 1n; !unsynced.isFull; node += 1n) unsynced.changed(node);
   unsynced.begin(100n);
@@ -387,7 +392,7 @@ test('many changed files are synced at once; those that changed meanwhile are lo
   t.deepEqual([unsynced.takeLost(1n), unsynced.takeLost(1n), unsynced.takeLost(2n)], [ERRNO.EIO, undefined, undefined]);
 });
 
-test('what nobody syncs is due after five seconds, once at a time, and a slow disk rests for as long as it needed', (t) => {
+test('a background sync is due five seconds after a change, runs one at a time, and pauses as long as a slow sync took', (t) => {
   const unsynced = new Unsynced();
   const isDue = (nowMs: number): boolean => {
     unsynced.nowMs = nowMs;
@@ -419,9 +424,9 @@ const FILES = 2000;
 const ATTRIBUTES_OF_A_FILE = Buffer.alloc(ATTRIBUTES);
 ATTRIBUTES_OF_A_FILE.writeBigUInt64LE(4n, 8);
 ATTRIBUTES_OF_A_FILE.writeUInt32LE(0o100644, 60);
-/** The handle of a file: its generation above its inode. */
+/** Returns the handle of a file: the generation in the upper 32 bits and the inode number in the lower. */
 const handleOf = (index: number): bigint => (BigInt((index * 7919) % FILES) << 32n) | BigInt(100 + index);
-/** As ext4 lists them: in no order that a program would think of. */
+/** The files in the order in which ext4 lists them, which looks random to a program. */
 const listed = Array.from({ length: FILES }, (_, index) => (index * 1237) % FILES);
 
 for (const [order, indexes] of [
@@ -429,7 +434,7 @@ for (const [order, indexes] of [
   ['its files are named', listed.toSorted((a, b) => (`${a}` < `${b}` ? -1 : 1))],
   ['its files were made', listed.toSorted((a, b) => a - b)],
 ] as const)
-  test(`a program that reads a large folder as ${order} finds its files here`, (t) => {
+  test(`prefetching caches over 90% of a large folder's files for a program that reads them in the order in which ${order}`, (t) => {
     const memory = new Cache();
     for (const index of listed) {
       memory.learnName(FOLDER, `${index}`, handleOf(index));

@@ -1,10 +1,10 @@
-/** An agent's messages wait for the cluster's permission, but not without a bound. */
+/** Tests that an agent's messages wait for the cluster's permission, and that this wait is bounded. */
 import test from 'ava';
 import { AgentAccess } from '#src/volumes/process/agent-access.ts';
 import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
-test('while the cluster does not answer that is reported, and every message is refused in the end', async (t) => {
+test('while the cluster does not answer, AgentAccess reports a problem and eventually rejects every waiting message', async (t) => {
   const { clock, move } = byHand();
   const problems = new ProcessProblems();
   let asked = 0;

@@ -1,4 +1,7 @@
-/** File systems of new volumes, by the real programs on a file. `KONTIKI_OLD_E2FSPROGS`: a folder with mke2fs and e2fsck before 1.47. */
+/**
+ * Tests of formatting new volumes, with the real programs on a file. `KONTIKI_OLD_E2FSPROGS` names a folder with mke2fs
+ * and e2fsck older than 1.47.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -42,14 +45,17 @@ withExt4('ext4 has the same features whatever the defaults of the machine are', 
   if (OLD !== undefined) t.notThrows(() => execFileSync(join(OLD, 'e2fsck'), ['-f', '-p', disk]));
 });
 
-needs('KONTIKI_OLD_E2FSPROGS', OLD !== undefined)('mke2fs before 1.47 makes the same ext4', async (t) => {
-  const disk = diskOf(t);
-  await FORMATS['ext4']!(disk, (_program, args) => command(join(OLD!, 'mke2fs'), ['-t', 'ext4', ...args]));
-  t.deepEqual(await featuresOf(disk), EXT4_FEATURES.toSorted());
-  await command('e2fsck', ['-f', '-p', disk]);
-});
+needs('KONTIKI_OLD_E2FSPROGS', OLD !== undefined)(
+  'mke2fs older than 1.47 creates an ext4 file system with the same features',
+  async (t) => {
+    const disk = diskOf(t);
+    await FORMATS['ext4']!(disk, (_program, args) => command(join(OLD!, 'mke2fs'), ['-t', 'ext4', ...args]));
+    t.deepEqual(await featuresOf(disk), EXT4_FEATURES.toSorted());
+    await command('e2fsck', ['-f', '-p', disk]);
+  },
+);
 
-withExt4("a program's failure shows its error, not its usage text", async (t) => {
+withExt4('the error for a failed file system tool shows its error message, not its usage text', async (t) => {
   await t.throwsAsync(command('mkfs.ext4', ['-q', '-E', 'unknown=1', diskOf(t)]), {
     message: /failed: Bad option\(s\) specified: unknown$/,
   });

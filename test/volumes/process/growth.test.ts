@@ -1,4 +1,7 @@
-/** A shared volume's file system follows its record, and a failure is reported until it ends. */
+/**
+ * Tests that a shared volume's file system grows to the size in its record, and that a failure is reported until it is
+ * resolved.
+ */
 import test from 'ava';
 import { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import { Growth } from '#src/volumes/shared/growth.ts';
@@ -29,7 +32,7 @@ function home() {
   return { growth, problems, volume, pass };
 }
 
-test('a remount that grows nothing is a problem, and is repeated with longer pauses until it works', async (t) => {
+test('a remount that fails to grow a shared volume is reported as a problem, and is retried with backoff until it works', async (t) => {
   const { growth, problems, volume, pass } = home();
   growth.check('pvc-1');
   await pass(5);
@@ -42,7 +45,7 @@ test('a remount that grows nothing is a problem, and is repeated with longer pau
   t.deepEqual([volume.has, volume.remounts, problems.report], [2, 6, { growth: {} }]);
 });
 
-test('a size that is asked for during an attempt is reached too', async (t) => {
+test('a shared volume also grows to a size that is requested while it is already growing', async (t) => {
   const { growth, volume, pass } = home();
   volume.isBusy = false;
   growth.check('pvc-1');
@@ -53,7 +56,7 @@ test('a size that is asked for during an attempt is reached too', async (t) => {
   t.is(volume.has, 3);
 });
 
-test('the problem ends as soon as the home is elsewhere', async (t) => {
+test("the problem about a failed growth is cleared as soon as the volume's file server moves to another node", async (t) => {
   const { growth, problems, volume, pass } = home();
   growth.check('pvc-1');
   await pass(40);

@@ -1,10 +1,10 @@
-/** The bytes between volume processes, which must stay readable by earlier releases. */
+/** Tests of the wire format between volume processes, which must stay readable by earlier releases. */
 import test from 'ava';
 
 import { decodeFromCopy, decodeToCopy, encodeFromCopy, encodeToCopy } from '#src/volumes/process/link-frames.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 
-/** Without the length. */
+/** Joins the parts of a frame and strips its length prefix. */
 const frameOf = (parts: Uint8Array[]): Buffer => Buffer.concat(parts).subarray(4);
 const SESSION = { generation: 3, session: 7 };
 const WELCOME = { type: 'welcome', session: 7, even: 5, busyMs: 0, lost: true, marks: Float64Array.of(4, 0) } as const;

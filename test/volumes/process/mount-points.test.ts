@@ -1,11 +1,11 @@
-/** The path of a volume that is not mounted is never a folder. */
+/** Tests that the mount path of an unmounted volume is never left as a folder. */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { seal } from '#src/volumes/process/mount-points.ts';
 
-test('a folder with files is blocked too, and its files are kept; a path that stays a folder is an error', async (t) => {
+test('seal blocks a mount point that contains files and keeps those files, and fails when the path remains a folder', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'kt-seal-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const path = join(folder, 'mount');

@@ -1,4 +1,4 @@
-/** Copies that are set aside go with their volume, and only with that one. */
+/** Tests that volume copies which were set aside are deleted with their own volume, and with no other. */
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ test('a copy whose label cannot be read is not deleted with the volume of its fo
   const root = await mkdtemp(join(tmpdir(), 'kontiki-set-aside-'));
   t.teardown(() => rm(root, { recursive: true }));
   const copies = new SetAsideCopies({ disk: volumeDisk, clock: createClock() }, root);
-  // Reading a folder fails, as reading from a bad disk does.
+  // The label is made a folder, so reading it fails as it would on a bad disk.
   await mkdir(join(root, 'copies', 'v', 'label'), { recursive: true });
   const kept = await copies.add('v', 'c');
   const label = join(kept, 'label');

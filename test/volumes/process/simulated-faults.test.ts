@@ -1,4 +1,7 @@
-/** Faults that the search has found in the volume process, each as its shortest story on the simulated machines. */
+/**
+ * Regression tests for bugs that the simulator's search found in the volume process, each as its shortest scenario on
+ * simulated machines.
+ */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { ACT, create, deleteClaim, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
@@ -29,12 +32,12 @@ const SETUP: ProcessSetup = {
 interface Scene {
   sim: Sim;
   claim: Claim;
-  /** Both have a copy. The Pod runs on n1. */
+  /** The two nodes that have a copy of the volume. The Pod runs on n1. */
   n1: SimNode;
   n2: SimNode;
 }
 
-/** The story begins with an idle Pod, and afterwards all must come in order again. */
+/** Defines a test whose scenario begins with an idle Pod. After the scenario, the system must recover completely. */
 function story(title: string, play: (scene: Scene) => Promise<void>, agents = 0): void {
   test.serial(title, async (t) => {
     const host = createSimHost();
@@ -55,7 +58,7 @@ function story(title: string, play: (scene: Scene) => Promise<void>, agents = 0)
   });
 }
 
-/** Resolves in the first 0.1 ms in which this holds. */
+/** Resolves as soon as `holds` returns true. It checks every 0.1 ms of simulated time. */
 async function moment(sim: Sim, holds: () => boolean): Promise<void> {
   while (!holds()) await sim.sleep(0.1);
 }
@@ -105,7 +108,7 @@ story('the copies outlive the first power cut of all machines', async ({ sim }) 
 });
 
 story('a volume that was unstaged is not mounted again after a power cut', async ({ sim, claim, n1 }) => {
-  // The next process syncs the folder, with the list that has this volume.
+  // The next process syncs the folder, which makes the list that includes this volume durable.
   n1.killProcess();
   await settle(sim);
   sim.isCalm = false;

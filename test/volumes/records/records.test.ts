@@ -1,4 +1,7 @@
-/** The records of replicated volumes: who gets copies, which changes are refused, and how lost copies are replaced. */
+/**
+ * Tests of the records of replicated volumes: which nodes get copies, which changes are rejected, and how lost copies
+ * are replaced.
+ */
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -199,7 +202,7 @@ for (const [title, record, away, there, want] of MENDS)
     );
   });
 
-test('people are told what a loss would cost', (t) => {
+test('costOfLoss describes for the user what the loss of a node would do to a volume', (t) => {
   t.is(
     costOfLoss(RECORD, () => true),
     'any node may be lost',
@@ -214,7 +217,7 @@ test('people are told what a loss would cost', (t) => {
   );
 });
 
-/** `states`: what the processes of nodes say of their volumes. */
+/** Builds a fake cluster. `states` has the volume states that each node's volume process reports. */
 function cluster(rooms: Record<string, number>, states: Record<string, Room['states']> = {}) {
   const replica = memoryReplica();
   const records = createVolumeRecords(replica);
@@ -242,7 +245,7 @@ function cluster(rooms: Record<string, number>, states: Record<string, Room['sta
   return { records, keeper, attached };
 }
 
-test('an agent writes the volumes that are attached to its node, and changes no others while a server can', async (t) => {
+test('an agent may write the volumes that are attached to its node, and may change no others while a server can', async (t) => {
   const { keeper, attached } = cluster({ a: 5, agent1: 9, agent2: 9 });
   const create = { create: { id: 'pvc-1', bytes: GB, copies: 1 } };
   const refused = async (node: string, question: Parameters<typeof keeper.answer>[1]): Promise<string> => {
@@ -273,7 +276,7 @@ test('an agent writes the volumes that are attached to its node, and changes no 
   t.regex(await refused(deleted.node, deleted.question), /servers resize, fill and delete volumes/);
 });
 
-test('where no server can carry volumes, an agent still cannot take or delete the volume of a claim', async (t) => {
+test('when no server can store volumes, an agent still cannot take over or delete the volume of a claim', async (t) => {
   const { keeper, attached } = cluster({ agent1: 9, agent2: 5 });
   for (const node of ['agent1', 'agent2']) await keeper.answer(node, { place: { address: `${node}:1` } });
   const made = (await keeper.answer('agent1', { create: { id: 'claimed', bytes: GB, copies: 1 } })) as VolumeRecord;
@@ -289,7 +292,7 @@ test('where no server can carry volumes, an agent still cannot take or delete th
   await t.notThrowsAsync(change({ generation: 1, writer: 'agent2' }));
 });
 
-test('a shared volume gets another home only when the cluster does not reach the one that it has', async (t) => {
+test('a shared volume gets another file server only when the cluster cannot reach the current one', async (t) => {
   const rooms: Record<string, number> = { a: 5, b: 9 };
   const states: Record<string, Room['states']> = { a: { 'pvc-1': { state: 'serving' } } };
   const { keeper } = cluster(rooms, states);
@@ -310,7 +313,7 @@ test('a shared volume gets another home only when the cluster does not reach the
   t.is((await changed(atB, 'a')).writer, 'a');
 });
 
-test('a volume is created once, changed by whoever saw its newest state, and removed', async (t) => {
+test('a volume record is created only once, can be changed only from its latest revision, and can be removed', async (t) => {
   const { records, keeper } = cluster({ a: 5, b: 9 });
   for (const node of ['a', 'b', 'c'])
     await keeper.answer(node, { place: { address: `192.0.2.1:${node.charCodeAt(0)}` } });
@@ -344,7 +347,7 @@ test('a volume is created once, changed by whoever saw its newest state, and rem
 
 const FACTS = { bytes: GB, generation: 4, even: 4 * 2 ** 32 + 5, cluster: 'before', cuts: [] };
 
-test('a volume of a restored cluster gets no writer before its copies have reported, and goes on from the newest', async (t) => {
+test('after a cluster restore, a volume gets no writer until its copies have reported, and continues from the newest copy', async (t) => {
   const states: Record<string, Room['states']> = { a: {}, c: {} };
   const { records, keeper } = cluster({ a: 5, c: 5 }, states);
   for (const node of ['a', 'b', 'c']) await keeper.answer(node, { place: { address: `${node}:1` } });
@@ -353,7 +356,7 @@ test('a volume of a restored cluster gets no writer before its copies have repor
   await t.throwsAsync(keeper.answer('a', claim), { message: /waits until a has reported on its copy/ });
   await t.throwsAsync(keeper.order('pvc-1', { remove: 'b' }), { message: /not compared with the restored cluster/ });
   states['a'] = { 'pvc-1': { revision, copy: FACTS } };
-  // The copy has moved there, and grown, since the record was written.
+  // Since the record was written, the copy has moved to node c and has grown.
   states['c'] = { 'pvc-1': { copy: { ...FACTS, bytes: 2 * GB, generation: 7, even: 7 * 2 ** 32 + 2 } } };
   await keeper.audit(() => 1000);
   t.is(records.localRecord('pvc-1')?.revision, revision, 'while nobody needs it, it waits for b');
@@ -365,7 +368,7 @@ test('a volume of a restored cluster gets no writer before its copies have repor
   t.like(records.localRecord('pvc-1'), { cluster: 'now', bytes: 2 * GB, generation: 8, copies });
 });
 
-test('a volume that a restored cluster does not know gets a record from its copies; a deleted one does not', async (t) => {
+test('after a cluster restore, a volume without a record gets one from its copies, but a deleted volume does not', async (t) => {
   const states = { a: { younger: { copy: FACTS }, deleted: { copy: { ...FACTS, cluster: 'now' } } } };
   const { records, keeper } = cluster({ a: 5 }, states);
   await keeper.answer('a', { place: { address: 'a:1' } });
@@ -373,7 +376,7 @@ test('a volume that a restored cluster does not know gets a record from its copi
   t.like(records.local().records, [{ id: 'younger', isFound: true, bytes: GB, copies: [{ node: 'a' }] }, undefined]);
 });
 
-test('a node that leaves takes with it what no confirmed copy elsewhere has', (t) => {
+test('lostWith lists the volumes and snapshots of a leaving node that no confirmed copy on another node has', (t) => {
   const record = { ...FREE, snapshots, formatted: true, revision: 1 };
   const roomWith = (copy: typeof FACTS | object): Room => ({
     freeBytes: 0,
@@ -407,7 +410,7 @@ test('a new machine with the name of a lost one does not have the last copy of a
   t.true(lostWithMark(FACTS.even).includes('the last whole copy of pvc-1'));
 });
 
-test('the process of a node ends five minutes after the last volume of the cluster, and starts again for the next one', async (t) => {
+test("a node's volume process exits five minutes after the cluster's last volume is deleted, and restarts for the next volume", async (t) => {
   const { clock, move } = byHand();
   const advance = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 500) {
@@ -469,7 +472,7 @@ test('the process of a node ends five minutes after the last volume of the clust
   carrier.stop();
 });
 
-test('a node does not confirm a copy whose file is gone, though its process has not noticed yet', async (t) => {
+test('a node does not confirm a volume copy whose file is gone, even before its volume process has noticed', async (t) => {
   const copy = { bytes: GB, generation: 1, even: 1, cuts: [] };
   const carrier = createProcessClient({
     process: {
@@ -496,7 +499,7 @@ test('a node does not confirm a copy whose file is gone, though its process has 
   carrier.stop();
 });
 
-test('a process that hangs is a problem of its node and confirms no copy; so are the failures that it reports', async (t) => {
+test('a hung volume process is reported as a node problem and confirms no copy, and failures that it reports become problems too', async (t) => {
   const { clock, move } = byHand();
   const log = Object.assign(memoryLog(), { problems: createProblems(clock) });
   const state = { there: { copy: { bytes: GB, generation: 1, even: 1, cuts: [] }, state: 'serving' } };

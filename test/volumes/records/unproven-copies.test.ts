@@ -1,4 +1,4 @@
-/** What the leader and `kontiki volume` make of copies that cannot prove their state, or that differ. */
+/** Tests of how the leader and `kontiki volume` handle volume copies that cannot prove their state, or that differ. */
 import test from 'ava';
 
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -38,7 +38,7 @@ test('when all unused copies were moved, one stays in sync and the other is comp
   t.deepEqual(audited(RECORD, reports).copies, [RECORD.copies[0], { node: 'b', state: 'behind', since: 1 }]);
 });
 
-test('copies that differ promise no safe failover, and removing one of them ends the difference', (t) => {
+test('a volume whose copies differ is not reported as safe to fail over, and removing one of them clears the mismatch', (t) => {
   const record = { ...RECORD, mismatch: { nodes: ['a', 'b'], regions: 3 } };
   t.regex(
     costOfLoss(record, () => true),
@@ -47,7 +47,7 @@ test('copies that differ promise no safe failover, and removing one of them ends
   t.false('mismatch' in orderedCopies(record, { remove: 'b' }, [{ node: 'a', freeBytes: 0 }]));
 });
 
-test('while two copies may still differ, removing a third asks for a comparison, and no copy is added', (t) => {
+test('while two volume copies may still differ, removing a third requests a comparison, and adding a copy is rejected', (t) => {
   const copies = [...RECORD.copies, { node: 'c', state: 'whole' as const }];
   const record = { ...RECORD, copies, mismatch: { nodes: ['a', 'b', 'c'], regions: 1, odd: 'c' } };
   const places = ['a', 'b', 'c'].map((node) => ({ node, freeBytes: 2 ** 30 }));

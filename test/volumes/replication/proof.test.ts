@@ -1,10 +1,10 @@
-/** Copies whose disks have gone back in time, and copies that have only been away. */
+/** Tests that tell volume copies whose disks were rolled back from copies that were only unreachable. */
 import test from 'ava';
 
 import { COMPARED_BLOCK_BYTES, REGION_BYTES, SILENT_MS } from '#src/volumes/replication/messages.ts';
 import { REGIONS, Volume } from './volume.ts';
 
-/** Long enough for two new marks. */
+/** A time that is long enough for the writer to advance its mark twice. */
 const SETTLED_MS = 12_000;
 
 /** Writes one byte into a region, flushes it, and lets the marks advance. */
@@ -14,7 +14,7 @@ function commit(volume: Volume, region: number, byte: number): void {
   volume.pass(SETTLED_MS);
 }
 
-/** Written on `a`, with a 1 in each region. */
+/** Returns a volume whose writer is on node `a`, with the byte 1 written to each region. */
 function filledVolume(): Volume {
   const volume = new Volume('a', 'b');
   volume.open('a');
@@ -119,7 +119,7 @@ test('a takeover continues from the copy with the last flush when both have the 
   t.deepEqual([...volume.ask('read', 7, 1)!.data!], [6]);
 });
 
-test('a copy that is newer than a rolled-back volume gets no write, and the record asks to set it aside', (t) => {
+test('a copy that is newer than a rolled-back volume receives no write, and is marked in the record to be set aside', (t) => {
   const volume = filledVolume();
   const monday = volume.disks.get('a')!.image();
   commit(volume, 2, 2);
@@ -140,7 +140,7 @@ test('a copy that is newer than a rolled-back volume gets no write, and the reco
   t.true(volume.areEqual('a', 'b'));
 });
 
-test('a copy that was only away during a takeover is neither set aside nor compared', (t) => {
+test('a copy that was only unreachable during a takeover is neither set aside nor compared', (t) => {
   const volume = filledVolume();
   commit(volume, 2, 2);
   volume.down.add('a');
@@ -155,8 +155,8 @@ test('a copy that was only away during a takeover is neither set aside nor compa
 });
 
 for (const reconnects of [0, 1])
-  test(`a writer that is rolled back with its memory ends before it overwrites newer data (${reconnects} reconnects since)`, (t) => {
-    // Two volumes that take the same steps: the writer of one is the image of the other's.
+  test(`a writer whose memory is rolled back too stops before it overwrites newer data (${reconnects} reconnects since)`, (t) => {
+    // Two volumes run the same steps, so the writer of one serves as an old memory image of the other's writer.
     const image = filledVolume();
     const volume = filledVolume();
     if (reconnects > 0) volume.reconnect('b');
@@ -167,7 +167,7 @@ for (const reconnects of [0, 1])
     t.is(volume.writer.endReason, 'replaced');
   });
 
-test('a copy of an earlier release is resynced in part, and in full when it was rolled back', (t) => {
+test('a copy on an earlier release resyncs only the changed regions, but resyncs in full when it was rolled back', (t) => {
   const volume = new Volume('a', 'b');
   volume.earlier.add('b');
   volume.open('a');

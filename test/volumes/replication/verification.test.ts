@@ -1,4 +1,4 @@
-/** The comparison of copies that count as in sync. */
+/** Tests of the comparison between volume copies that are recorded as in sync. */
 import test from 'ava';
 
 import { REGION_BYTES, TICK_MS } from '#src/volumes/replication/messages.ts';
@@ -6,7 +6,7 @@ import { REGIONS, Volume } from './volume.ts';
 
 const PASS_MS = 20_000;
 
-/** Region 3 differs on `b`, as after the fault of earlier releases. */
+/** Returns a volume whose region 3 differs on node `b`, as a bug in earlier releases could cause. */
 function damagedVolume(nodes = ['a', 'b']): Volume {
   const volume = new Volume(...nodes);
   volume.open('a');
@@ -39,7 +39,7 @@ test('the background comparison takes two regions per tick, and rests after a pa
   t.is(volume.changes, changes);
 });
 
-test('a requested comparison reads all data at once, and clears a difference that is gone', (t) => {
+test('a requested comparison reads all data immediately, and clears a recorded mismatch that no longer exists', (t) => {
   const volume = damagedVolume();
   volume.edit({ verifyRequest: 1 });
   t.deepEqual(volume.record.verified, { request: 1, nodes: ['a', 'b'], regions: REGIONS, unreadable: 0 });
@@ -51,7 +51,7 @@ test('a requested comparison reads all data at once, and clears a difference tha
   t.false('mismatch' in volume.record);
 });
 
-test('a recorded difference stays while one of the copies is behind', (t) => {
+test('a recorded mismatch is not cleared while one of the copies is behind', (t) => {
   const volume = damagedVolume();
   volume.edit({ verifyRequest: 1 });
   volume.down.add('b');
@@ -79,13 +79,13 @@ test('a comparison counts a region that no copy can read as unreadable, and ends
   t.like(volume.record.verified, { regions: REGIONS - 1, unreadable: 1 });
 });
 
-test('of three copies, the one that disagrees with the other two is named', (t) => {
+test('a comparison of three copies names the copy that differs from the other two', (t) => {
   const volume = damagedVolume(['a', 'b', 'c']);
   volume.edit({ verifyRequest: 1 });
   t.deepEqual(volume.record.mismatch, { nodes: ['a', 'b', 'c'], regions: 1, odd: 'b' });
 });
 
-test('a difference is compared again as soon as a replacement for one of the copies is in sync', (t) => {
+test('a volume with a mismatch is compared again as soon as a replacement for one of its copies is in sync', (t) => {
   const volume = damagedVolume();
   volume.edit({ verifyRequest: 1 });
   volume.add('c');

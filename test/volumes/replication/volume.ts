@@ -1,4 +1,4 @@
-/** The writer of a volume and its copies, one step after the other, on disks that answer at once. */
+/** Test fixture: the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
 import { crcsOf, hashesOf } from '#src/volumes/process/block-sums.ts';
 import { Copy, type CopyHead, type DiskWork, type Progress } from '#src/volumes/replication/copy.ts';
 import { type DiskError, LEASE_MS, REGION_BYTES, TICK_MS, type ToCopy } from '#src/volumes/replication/messages.ts';
@@ -6,7 +6,7 @@ import { Writer, type Answer, type WriterRecord } from '#src/volumes/replication
 
 export const REGIONS = 8;
 
-/** What a copy has on its disk. */
+/** The files that a volume copy has on its disk. */
 export interface Files {
   data: Uint8Array;
   head?: CopyHead;
@@ -19,7 +19,10 @@ export class Disk implements Files {
   head?: CopyHead;
   marks: Float64Array = new Float64Array(REGIONS);
   progress?: Progress;
-  /** What it answers instead of working, and what it was asked for. */
+  /**
+   * `refuse` returns the error with which the disk fails an operation, if any. `work` lists the operations that were
+   * requested.
+   */
   refuse: (work: DiskWork) => DiskError | undefined = () => undefined;
   work: DiskWork[] = [];
 
@@ -43,13 +46,13 @@ export class Disk implements Files {
     return structuredClone({ data, marks, ...(head && { head }), ...(progress && { progress }) });
   }
 
-  /** The bytes that it was given to write. */
+  /** The total number of bytes in all write requests to this disk. */
   get writtenBytes(): number {
     return this.work.reduce((sum, work) => sum + (work.type === 'write' ? work.data.length : 0), 0);
   }
 }
 
-/** The caller of the cores. Messages to nodes that are down are lost. */
+/** Drives the writer and its copies, and delivers their messages. Messages to nodes that are down are lost. */
 export class Volume {
   nowMs = 0;
   record: WriterRecord;
@@ -74,7 +77,10 @@ export class Volume {
     this.copies.set(node, new Copy({ regions: REGIONS, life: '1', origin: 'first', nowMs: this.nowMs }));
   }
 
-  /** The node's process starts again, with these files or its own. Another `life` is another boot. */
+  /**
+   * Restarts the node's process, with the given files or with its own. A different `life` means that the machine has
+   * rebooted.
+   */
   restart(
     node: string,
     { files, life = '1', origin = 'first' }: { files?: Files; life?: string; origin?: string },
@@ -86,14 +92,14 @@ export class Volume {
     this.copies.set(node, new Copy({ ...stored, progress, regions: REGIONS, life, origin, nowMs: this.nowMs }));
   }
 
-  /** The node answers again, over a new link. */
+  /** Makes the node reachable again, over a new link. */
   reconnect(node: string): void {
     this.down.delete(node);
     this.writer.linked(node, this.nowMs);
     this.pump();
   }
 
-  /** Returns after how many milliseconds the new writer serves. */
+  /** Starts a writer on the node, and returns the milliseconds until it serves requests. */
   open(node: string): number {
     const { revision, generation } = this.record;
     this.record = { ...this.record, generation: generation + 1, writer: node, revision: revision! + 1 };
@@ -105,7 +111,7 @@ export class Volume {
     return this.nowMs - beganMs;
   }
 
-  /** A change of the record by the cluster. */
+  /** Changes the volume record, as the cluster would. */
   edit(fields: Partial<WriterRecord>): void {
     this.record = { ...this.record, ...fields, revision: this.record.revision! + 1 };
     this.writer.learn(this.record, this.nowMs);

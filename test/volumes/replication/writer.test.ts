@@ -1,4 +1,4 @@
-/** The writer of a volume and its copies, one step after the other, on disks that answer at once. */
+/** Tests of the writer of a volume and its copies, run step by step on fake disks that respond immediately. */
 import test from 'ava';
 
 import { Copy } from '#src/volumes/replication/copy.ts';
@@ -6,7 +6,7 @@ import { LEASE_MS, REGION_BYTES, SILENT_MS, TICK_MS } from '#src/volumes/replica
 import type { WriterRecord } from '#src/volumes/replication/writer.ts';
 import { REGIONS, Volume } from './volume.ts';
 
-test('a write is on all copies, and its data is never copied on the way', (t) => {
+test('a write reaches all volume copies, and its buffer is passed along without being duplicated', (t) => {
   const volume = new Volume('a', 'b');
   t.is(volume.open('a'), 0);
   t.deepEqual(volume.ask('write', 4096, [1, 2, 3]), { request: 1 });
@@ -16,7 +16,7 @@ test('a write is on all copies, and its data is never copied on the way', (t) =>
   t.is(volume.disks.get('b')!.work.filter(({ type }) => type === 'read').length, 0, 'the local copy answers');
 });
 
-test('a write that somebody waits for does not stay at a link', (t) => {
+test('a write may be buffered on the link to a copy, but is sent as soon as another request waits for it', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 4096, [1]);
@@ -31,7 +31,7 @@ test('a write that somebody waits for does not stay at a link', (t) => {
     sent(() => volume.writer.write(101, 4096, Uint8Array.of(2), volume.nowMs)),
     ['write that may wait'],
   );
-  // It has to follow, so the link sends all that it has.
+  // The read must wait for the write, so the link sends everything that it has buffered.
   t.deepEqual(
     sent(() => volume.writer.read(103, 4096, 1, volume.nowMs)),
     ['beat'],
@@ -42,7 +42,7 @@ test('a write that somebody waits for does not stay at a link', (t) => {
   );
 });
 
-test('flushes wait for a silent copy until the record says that it is behind; it comes back with what changed', (t) => {
+test('flushes wait for an unresponsive copy until the record marks it as behind, and the copy later catches up on the changes', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   for (let region = 0; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
@@ -71,7 +71,7 @@ test('flushes wait for a silent copy until the record says that it is behind; it
   t.is(Buffer.compare(disk.data, volume.disks.get('a')!.data), 0);
 });
 
-test('a volume that was closed is taken over at once, another one when its writer has given up', (t) => {
+test("a cleanly closed volume is taken over at once, and an open one only after its writer's lease has expired", (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 0, [1]);
@@ -84,7 +84,7 @@ test('a volume that was closed is taken over at once, another one when its write
   t.is(volume.open('a'), 0, 'a node knows that its own writer is gone');
 });
 
-test('a damaged block comes from another copy, and is repaired', (t) => {
+test('a damaged block is read from another copy and is repaired', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 100, [4, 5, 6]);
@@ -101,7 +101,7 @@ test('a damaged block comes from another copy, and is repaired', (t) => {
   t.is(volume.states(), 'a whole, b whole');
 });
 
-test('damage on all copies is told, and does not keep others from their regions', (t) => {
+test('a read of a region that is damaged on all copies fails, and other regions remain readable and writable', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 0, [1]);
@@ -121,7 +121,7 @@ test('a region that the last in-sync copy cannot read is retried slowly, and the
   for (let region = 1; region < REGIONS; region += 1) volume.ask('write', region * REGION_BYTES, [1]);
   const disk = volume.disks.get('a')!;
   let attempts = 0;
-  // The limit ends a writer that retries at once.
+  // The limit on attempts keeps the test from looping forever if the writer retries without a delay.
   disk.refuse = (work) => (work.type === 'read' && work.at === 0 && (attempts += 1) < 100 ? 'damaged' : undefined);
   volume.down.delete('b');
   volume.writer.linked('b', volume.nowMs);
@@ -134,7 +134,7 @@ test('a region that the last in-sync copy cannot read is retried slowly, and the
   t.is(volume.states(), 'a whole, b whole');
 });
 
-test('a copy with a full disk is left out; the last one tells that it is full', (t) => {
+test('a copy with a full disk is marked as behind, and a write fails as full when the last in-sync copy is full too', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   const a = volume.disks.get('a')!;
@@ -153,7 +153,7 @@ test('a copy with a full disk is left out; the last one tells that it is full', 
   t.is(a.data[REGION_BYTES], 3);
 });
 
-test('a write that was acknowledged when it was sent, and that no disk takes, ends the writer: nobody reads old data', (t) => {
+test('when a write that was acknowledged early fails on every disk, the writer stops, so that no read returns stale data', (t) => {
   const volume = new Volume('a');
   volume.open('a');
   volume.ask('write', 0, [1]);
@@ -164,7 +164,7 @@ test('a write that was acknowledged when it was sent, and that no disk takes, en
   t.is(volume.writer.endReason, 'lost');
 });
 
-test('what is discarded is zeros on all copies, and regions that were never written stay as they are', (t) => {
+test('a discard zeroes the range on all copies, and does not touch regions that were never written', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   for (const region of [1, 2, 5]) volume.ask('write', region * REGION_BYTES + 10, [1, 2, 3]);
@@ -184,7 +184,7 @@ test('what is discarded is zeros on all copies, and regions that were never writ
   t.truthy(volume.ask('flush'));
 });
 
-test('a volume grows while it is used, and gets a new copy that has only what was written', (t) => {
+test('a volume grows while in use, and a new copy receives only the regions that were written', (t) => {
   const volume = new Volume('a');
   volume.open('a');
   volume.ask('write', 0, [1]);
@@ -202,7 +202,7 @@ test('a volume grows while it is used, and gets a new copy that has only what wa
   t.true(work.filter(({ type }) => type === 'write').length <= 3);
 });
 
-test('a copy that hears of its new size has room for the marks of all new regions', (t) => {
+test('a copy that is told its new size allocates the marks for all new regions', (t) => {
   const copy = new Copy({ regions: 1, life: '1', nowMs: 0 });
   copy.grow(1000);
   const { marks } = copy;
@@ -217,7 +217,7 @@ test('a copy that hears of its new size has room for the marks of all new region
   t.deepEqual([marks[300], marks[999]], [5, 5]);
 });
 
-test('a copy that leaves the record and returns is filled at once, over the same link', (t) => {
+test('a copy that is removed from the record and added again is filled at once, over the same link', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   const change = (copies: WriterRecord['copies']): void => {
@@ -225,7 +225,7 @@ test('a copy that leaves the record and returns is filled at once, over the same
     volume.writer.learn(volume.record, volume.nowMs);
     volume.pump();
   };
-  // Several greetings, as after links that ended.
+  // Repeats the handshake several times, as happens after links have closed.
   for (let time = 0; time < 3; time += 1) volume.writer.linked('b', volume.nowMs);
   volume.pump();
   change([{ node: 'a', state: 'whole' }]);
@@ -236,7 +236,7 @@ test('a copy that leaves the record and returns is filled at once, over the same
   t.is(volume.disks.get('b')!.data[0], 8);
 });
 
-test('requests of a writer that was replaced, or that finds nobody, are refused', (t) => {
+test('a writer rejects requests after it was replaced, or when it cannot reach any copy', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   const old = volume.writer;
@@ -256,14 +256,14 @@ test('requests of a writer that was replaced, or that finds nobody, are refused'
   t.is(volume.writer.endReason, 'unreachable');
 });
 
-test('a copy whose files are gone gets all of them again, and nobody reads its zeros', (t) => {
+test('a copy whose files are gone is refilled completely, and no read returns its zeros', (t) => {
   const volume = new Volume('a', 'b');
   const isEqual = (): boolean => Buffer.compare(volume.disks.get('a')!.data, volume.disks.get('b')!.data) === 0;
   volume.open('a');
   for (let region = 0; region < 3; region += 1) volume.ask('write', region * REGION_BYTES, [7]);
   volume.pass(20_000);
 
-  // While the volume is used: whole in the record, then behind.
+  // The files vanish while the volume is in use: the record first has the copy as in sync, then as behind.
   volume.add('b');
   volume.writer.linked('b', volume.nowMs);
   volume.pump();
@@ -281,7 +281,7 @@ test('a copy whose files are gone gets all of them again, and nobody reads its z
   t.is(volume.states(), 'a whole, b whole');
   t.true(isEqual());
 
-  // When it is taken over, on the very node that has nothing.
+  // The files vanish before a takeover by the very node that has lost them.
   volume.writer.close(volume.nowMs);
   volume.pump();
   volume.add('b');
@@ -292,7 +292,7 @@ test('a copy whose files are gone gets all of them again, and nobody reads its z
   t.true(isEqual());
 });
 
-test('a volume that was used is not served from new files alone', (t) => {
+test('a volume that has had data is not served when the only reachable copies have new, empty files', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.ask('write', 0, [7]);
@@ -313,7 +313,7 @@ test('a volume that was used is not served from new files alone', (t) => {
   t.is(volume.writer.endReason, 'empty');
 });
 
-test('a record from an older backup, which calls a copy whole that is not, brings back no old data', (t) => {
+test('a record from an older backup that lists a stale copy as in sync does not bring back old data', (t) => {
   const volume = new Volume('a', 'b');
   volume.open('a');
   volume.open('a');
