@@ -29,7 +29,8 @@ const observed =
     ? {}
     : {
         nonSemVerExperiments: { observeRunsFromConfig: true },
-        observeRun: async ({ events }) => (await import('./.ci/results.ts')).record(events, projectDir, results),
+        observeRun: async ({ events }) =>
+          (await import('./.ci/results.ts')).recordTestResults(events, projectDir, results),
       };
 
 // Who names files, or any option, gets a process for each file (test/support/together.ts tells why a whole run does not).

@@ -22,11 +22,11 @@ import { parseArgs } from 'node:util';
 import { commitOf } from '../src/host/commit.ts';
 import { JOINED, RELEASED, WHOLE } from '../src/cli/joined.ts';
 import { NODE_FLAGS } from '../src/cli/local/processes.ts';
-import { AHEAD_FLAGS } from './compile-ahead.ts';
-import { debianPackage } from './debian.ts';
-import { canMakeImage, containerImage } from './image.ts';
-import { joinModules } from './joining.ts';
-import { bringPackages } from './packages.ts';
+import { COMPILE_AHEAD_FLAGS } from './compile-ahead.ts';
+import { buildDebianPackage } from './debian.ts';
+import { buildContainerImage, canMakeImage } from './image.ts';
+import { bundleModules } from './joining.ts';
+import { copyProductionPackages } from './packages.ts';
 import { appendFiles, packFolder } from './packing.ts';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
@@ -49,7 +49,7 @@ const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 const commit = (commitOf() ?? 'unknown').slice(0, 8);
 
 /** Assembles the `bin`, `lib` and `app` folders of a release in a staging folder, and returns its path. */
-async function stage(architecture: Architecture): Promise<string> {
+async function stageRelease(architecture: Architecture): Promise<string> {
   const folder = join(TARGET, `.${architecture}`);
   const app = join(folder, 'app');
   rmSync(folder, { recursive: true, force: true });
@@ -57,7 +57,7 @@ async function stage(architecture: Architecture): Promise<string> {
   // Copy with `cp`: Node.js inspects each file several times, and would take as long as the rest of this function.
   execFileSync('cp', ['-a', join(ROOT, 'dist'), app]);
   const isOwn = process.platform === 'linux' && process.arch === architecture;
-  if (values.quick && isOwn) bringPackages(folder);
+  if (values.quick && isOwn) copyProductionPackages(folder);
   else installPackages(architecture, folder);
   const packages = join(folder, 'node_modules');
   mkdirSync(join(folder, 'bin'));
@@ -74,12 +74,18 @@ async function stage(architecture: Architecture): Promise<string> {
   cpSync(own, join(folder, 'lib/libatomic.so.1'));
   rmSync(join(app, '.cache/lib'), { recursive: true, force: true });
   const joined = join(app, JOINED.slice(ROOT.length), RELEASED);
-  await joinModules({ root: app, into: joined, isMoved: true });
+  await bundleModules({ root: app, into: joined, isMoved: true });
   // The Node.js binary of another platform cannot run here, so that release compiles its code on first start.
   if (isOwn)
     execFileSync(
       join(folder, 'bin/node'),
-      [...NODE_FLAGS, ...AHEAD_FLAGS, '--no-warnings', join(ROOT, '.build/compile-ahead.ts'), join(joined, WHOLE)],
+      [
+        ...NODE_FLAGS,
+        ...COMPILE_AHEAD_FLAGS,
+        '--no-warnings',
+        join(ROOT, '.build/compile-ahead.ts'),
+        join(joined, WHOLE),
+      ],
       { stdio: 'ignore', env: { ...process.env, NODE_OPTIONS: '', LD_LIBRARY_PATH: join(folder, 'lib') } },
     );
   return folder;
@@ -124,13 +130,15 @@ execFileSync(process.execPath, ['--no-warnings', '.build/package.mjs', '--unless
   stdio: 'inherit',
 });
 for (const architecture of (wanted.length > 0 ? wanted : Object.keys(ARCHITECTURES)) as Architecture[]) {
-  const folder = await stage(architecture);
+  const folder = await stageRelease(architecture);
   const files = [
     await executable(architecture, folder),
-    await debianPackage({ architecture, folder, version, target: TARGET, isQuick: values.quick }),
+    await buildDebianPackage({ architecture, folder, version, target: TARGET, isQuick: values.quick }),
   ];
   if (canMakeImage(architecture))
-    files.push(await containerImage({ architecture, folder, version, commit, target: TARGET, isQuick: values.quick }));
+    files.push(
+      await buildContainerImage({ architecture, folder, version, commit, target: TARGET, isQuick: values.quick }),
+    );
   rmSync(folder, { recursive: true });
   for (const file of files) console.log(`${file}  ${Math.round(statSync(file).size / 1e6)} MB`);
 }

@@ -11,7 +11,7 @@ import { broughtCode, runCompiled } from '../src/host/compiled.ts';
  * V8 flags that make the code cache reproducible. Without them V8 orders its hash tables by a random seed, and discards
  * bytecode over time.
  */
-export const AHEAD_FLAGS = ['--hash-seed=1', '--no-flush-bytecode'];
+export const COMPILE_AHEAD_FLAGS = ['--hash-seed=1', '--no-flush-bytecode'];
 
 const file = process.argv[2];
 if (import.meta.main && file !== undefined) {

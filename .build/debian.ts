@@ -13,7 +13,7 @@ import { appendFiles, packFolder, tarFolder } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
 /** The launcher script in /usr/bin, which starts the unpacked program. */
-export const COMMAND = `#!/bin/sh
+export const DEBIAN_LAUNCHER_SCRIPT = `#!/bin/sh
 home=/usr/lib/kontiki
 export KONTIKI_FILE="$0"
 . "$home/app/start.sh"
@@ -45,7 +45,7 @@ const HOOKS: Readonly<Record<string, string>> = {
 [ "$1" != configure ] || [ -z "$2" ] || systemctl try-restart kontiki.service || true`,
 };
 
-export async function debianPackage(options: {
+export async function buildDebianPackage(options: {
   architecture: keyof typeof NAMES;
   folder: string;
   version: string;
@@ -59,7 +59,7 @@ export async function debianPackage(options: {
     mkdirSync(join(tree, path, '..'), { recursive: true });
     writeFileSync(join(tree, path), text, { mode });
   };
-  write('data/usr/bin/kontiki', COMMAND, 0o755);
+  write('data/usr/bin/kontiki', DEBIAN_LAUNCHER_SCRIPT, 0o755);
   write('data/usr/lib/systemd/system/kontiki.service', PACKAGE_UNIT);
   write('data/etc/kontiki/node.yaml', SETTINGS);
   const { describeCommands } = (await import(pathToFileURL(join(folder, JOINED_PROGRAM)).href)) as typeof Program;

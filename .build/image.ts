@@ -21,8 +21,8 @@ import { createGzip } from 'node:zlib';
 import { librariesOf, placeOf, shellEntries } from '../src/drivers/engines/demo-image.ts';
 import { type TarEntry, tarStream } from '../src/drivers/engines/tar.ts';
 import { findProgram } from '../src/drivers/system/commands.ts';
-import { COMMAND } from './debian.ts';
-import { packing } from './packing.ts';
+import { DEBIAN_LAUNCHER_SCRIPT } from './debian.ts';
+import { compressionOptions } from './packing.ts';
 
 const NAMES = { x64: 'amd64', arm64: 'arm64' };
 /** System tools for Pod networking and Pod processes. Tools that the build machine lacks are left out of the image. */
@@ -46,7 +46,7 @@ const TYPES = {
 export const canMakeImage = (architecture: string): boolean =>
   process.platform === 'linux' && process.arch === architecture;
 
-export async function containerImage(options: {
+export async function buildContainerImage(options: {
   architecture: keyof typeof NAMES;
   folder: string;
   version: string;
@@ -134,7 +134,14 @@ async function writeLayer(path: string, entries: TarEntry[], isQuick: boolean): 
   const digestOf = (hash: typeof plain): string => `sha256:${hash.digest('hex')}`;
   const layer = Readable.from(tarStream(entries));
   if (isQuick) await pipeline(layer, noting(plain), createWriteStream(path));
-  else await pipeline(layer, noting(plain), createGzip(packing(isQuick)), noting(packed), createWriteStream(path));
+  else
+    await pipeline(
+      layer,
+      noting(plain),
+      createGzip(compressionOptions(isQuick)),
+      noting(packed),
+      createWriteStream(path),
+    );
   const diffId = digestOf(plain);
   return { digest: isQuick ? diffId : digestOf(packed), diffId, size: statSync(path).size };
 }
@@ -158,7 +165,7 @@ function entriesOf(folder: string): TarEntry[] {
       .filter((path) => existsSync(path))
       .map((path): TarEntry => ({ path: placeOf(path), type: 'copy', source: realpathSync(path) })),
     ...filesBelow(folder, 'usr/lib/kontiki'),
-    text('usr/bin/kontiki', COMMAND, 0o755),
+    text('usr/bin/kontiki', DEBIAN_LAUNCHER_SCRIPT, 0o755),
     text('etc/kontiki/node.yaml', SETTINGS),
     text('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/:/bin/sh\n'),
     text('etc/group', 'root:x:0:\nnogroup:x:65534:\n'),

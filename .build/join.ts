@@ -11,11 +11,11 @@ import { JOINED, joinedFolder, madeOf, ROOT, seen, stateOfSources, WHOLE } from 
 const KEPT = 6;
 
 async function keepJoined(): Promise<void> {
-  const { joinModules } = await import('./joining.ts');
+  const { bundleModules } = await import('./joining.ts');
   await keepManifests();
   const state = stateOfSources();
   const made = join(JOINED, `.${state}-${process.pid}`);
-  const joined = await joinModules({ root: ROOT, into: made });
+  const joined = await bundleModules({ root: ROOT, into: made });
   for (const [file, sources] of joined) writeFileSync(join(made, madeOf(file)), JSON.stringify(sources.map(seen)));
   await compileAhead(join(made, WHOLE));
   const target = join(JOINED, state);
@@ -47,9 +47,9 @@ async function keepManifests(): Promise<void> {
  * has exited and saved its compiled code.
  */
 async function compileAhead(file: string): Promise<void> {
-  const { AHEAD_FLAGS } = await import('./compile-ahead.ts');
+  const { COMPILE_AHEAD_FLAGS } = await import('./compile-ahead.ts');
   const { NODE_FLAGS } = await import('../src/cli/local/processes.ts');
-  const command = [...NODE_FLAGS, ...AHEAD_FLAGS, '--no-warnings', join(ROOT, '.build/compile-ahead.ts'), file];
+  const command = [...NODE_FLAGS, ...COMPILE_AHEAD_FLAGS, '--no-warnings', join(ROOT, '.build/compile-ahead.ts'), file];
   try {
     execFileSync(process.execPath, command, { stdio: 'ignore', env: { ...process.env, NODE_OPTIONS: '' } });
   } catch (error) {

@@ -41,7 +41,7 @@ process.env['GOMEMLIMIT'] ??= '512MiB';
 /** The function wrapper that Node.js puts around CommonJS modules. */
 const WRAPPING = ['(function (exports, require, module, __filename, __dirname) {', '})'];
 
-export interface Joining {
+export interface BundleOptions {
   /** The folder that contains `src` and `actors`. */
   root: string;
   /** The output folder for the bundles. */
@@ -54,7 +54,7 @@ export interface Joining {
  * Builds all bundles, and returns the source modules of each. The list for the whole program includes the modules of
  * the other commands.
  */
-export async function joinModules(joining: Joining): Promise<Map<string, string[]>> {
+export async function bundleModules(joining: BundleOptions): Promise<Map<string, string[]>> {
   const { into, isMoved = false } = joining;
   const setup = setupOf(joining);
   const others = await build({
@@ -86,14 +86,14 @@ export async function joinModules(joining: Joining): Promise<Map<string, string[
 }
 
 /** Builds only the named bundles of `QUICK`. All other commands then run from their source modules. */
-export async function joinOnly(joining: Joining, names: readonly string[]): Promise<void> {
+export async function bundleQuickCommands(joining: BundleOptions, names: readonly string[]): Promise<void> {
   const setup = setupOf(joining);
   for (const name of names) await joinQuick(setup, name);
 }
 
 type Setup = ReturnType<typeof setupOf>;
 
-function setupOf({ root, into, isMoved = false }: Joining) {
+function setupOf({ root, into, isMoved = false }: BundleOptions) {
   mkdirSync(into, { recursive: true });
   const extension = isMoved ? 'js' : 'ts';
   const placed = modulesWithPlace(root, extension);

@@ -11,7 +11,7 @@ import { dirname, join, resolve } from 'node:path';
 import { JOINED, RELEASED, ROOT, TEST_CLUSTER } from '../src/cli/joined.ts';
 import { commitOf } from '../src/host/commit.ts';
 import { linesOf } from '../src/host/manifests.ts';
-import { joinOnly } from './joining.ts';
+import { bundleQuickCommands } from './joining.ts';
 
 const TARGET = 'dist';
 const PAGE = 'src/page';
@@ -64,10 +64,10 @@ if (existsSync(TEXTS)) cpSync(TEXTS, join(TARGET, TEXTS));
 const { type, imports } = JSON.parse(readFileSync('package.json', 'utf8'));
 writeFileSync(join(TARGET, 'package.json'), `${JSON.stringify({ type, imports }, undefined, 2)}\n`);
 // Bundle `run`, because every test suite waits for its cluster to start and loading modules one by one is slow.
-await joinOnly({ root: resolve(TARGET), into: resolve(TARGET, JOINED.slice(ROOT.length), RELEASED), isMoved: true }, [
-  'run',
-  TEST_CLUSTER,
-]);
+await bundleQuickCommands(
+  { root: resolve(TARGET), into: resolve(TARGET, JOINED.slice(ROOT.length), RELEASED), isMoved: true },
+  ['run', TEST_CLUSTER],
+);
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);
 

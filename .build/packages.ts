@@ -17,7 +17,7 @@ interface Lock {
  * Copies the production packages into `node_modules` of an existing folder. The copies may be hard links, so they may
  * be deleted but must never be written to.
  */
-export function bringPackages(folder: string): void {
+export function copyProductionPackages(folder: string): void {
   const { packages } = JSON.parse(readFileSync(join(ROOT, 'package-lock.json'), 'utf8')) as Lock;
   const present = Object.entries(packages).flatMap(([path, { dev }]) =>
     /^node_modules\/(@[^/]+\/)?[^/]+$/.test(path) && dev !== true && existsSync(join(ROOT, path)) ? [path] : [],

@@ -13,7 +13,7 @@ const AGE = ['--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-o
  * Returns the zlib options for the parts of a release. zlib's default chunk size of 16 kB would cost more time than the
  * packing of a quick build itself.
  */
-export const packing = (isQuick: boolean): ZlibOptions => ({
+export const compressionOptions = (isQuick: boolean): ZlibOptions => ({
   level: isQuick ? constants.Z_NO_COMPRESSION : constants.Z_BEST_COMPRESSION,
   chunkSize: 1024 * 1024,
 });
@@ -34,7 +34,7 @@ export async function packFolder(folder: string, file: string, isQuick: boolean)
       yield piece;
     }
   }
-  await pipeline(tar.stdout, createGzip(packing(isQuick)), noted, createWriteStream(file));
+  await pipeline(tar.stdout, createGzip(compressionOptions(isQuick)), noted, createWriteStream(file));
   const [code] = (await ended) as [number | null];
   if (code !== 0) throw new Error(`tar of ${folder} ended with ${code}`);
   return hash.digest('hex');

@@ -7,7 +7,7 @@ import { writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 
-export interface FileResult {
+export interface TestFileResult {
   /** The path of the test file. For files that shared a process, the group's name in ava.config.js. */
   file: string;
   passed: number;
@@ -39,7 +39,7 @@ export interface AvaEvent {
 }
 
 /** Messages for the AVA events that fail a whole file. A single failed test is reported with its title instead. */
-const TROUBLE: Record<string, string> = {
+const FILE_FAILURE_MESSAGES: Record<string, string> = {
   'hook-failed': 'a hook failed',
   'internal-error': 'AVA failed',
   'missing-ava-import': 'it has no tests',
@@ -55,7 +55,7 @@ const fileOf = (title: string): string => `test/${title.split(' › ')[0]}.test.
 
 /** The state collected so far for one AVA worker process. */
 interface Watched {
-  result: FileResult;
+  result: TestFileResult;
   startedMs: number;
   isShared: boolean;
   /** The titles of the tests that passed (`passed`), and of those that failed or have not finished (`open`). */
@@ -67,7 +67,7 @@ interface Watched {
  * Returns the result of a worker, including the files to rerun if several shared it. If the worker failed but no test
  * did, all its files are rerun.
  */
-function resultOf({ result, isShared, passed, open }: Watched): FileResult {
+function resultOf({ result, isShared, passed, open }: Watched): TestFileResult {
   if (result.failure === undefined || !isShared) return result;
   const files = new Set([...(open.size > 0 ? open : passed)].map(fileOf));
   const passedElsewhere = [...passed].filter((title) => !files.has(fileOf(title))).length;
@@ -75,11 +75,11 @@ function resultOf({ result, isShared, passed, open }: Watched): FileResult {
 }
 
 /** Collects the results of all files. `onFile` is called with the results so far whenever a file finishes. */
-export async function collect(
+export async function collectTestResults(
   events: AsyncIterable<AvaEvent>,
   projectDir: string,
-  onFile: (results: FileResult[]) => void = () => undefined,
-): Promise<FileResult[]> {
+  onFile: (results: TestFileResult[]) => void = () => undefined,
+): Promise<TestFileResult[]> {
   const processes = new Map<string, Watched>();
   const ended = new Set<Watched>();
   const watchedAt = (path: string): Watched => {
@@ -116,8 +116,8 @@ export async function collect(
     } else if (event.type === 'test-failed') {
       result.failed += 1;
       result.failure ??= `${event.title}: ${reasonOf(event)}`;
-    } else if (event.type in TROUBLE) {
-      result.failure ??= [TROUBLE[event.type], event.title, reasonOf(event)].filter(Boolean).join(': ');
+    } else if (event.type in FILE_FAILURE_MESSAGES) {
+      result.failure ??= [FILE_FAILURE_MESSAGES[event.type], event.title, reasonOf(event)].filter(Boolean).join(': ');
     } else if (event.type === 'worker-finished' && (toGo > 0 || result.passed + result.failed + result.skipped === 0)) {
       result.failure ??= toGo > 0 ? `ended with ${toGo} tests to go` : 'it has no tests';
     }
@@ -127,10 +127,14 @@ export async function collect(
   return [...processes.values()].map(resultOf);
 }
 
-export async function record(events: AsyncIterable<AvaEvent>, projectDir: string, path: string): Promise<void> {
-  const write = (results: FileResult[]): void => writeFileSync(path, JSON.stringify(results));
+export async function recordTestResults(
+  events: AsyncIterable<AvaEvent>,
+  projectDir: string,
+  path: string,
+): Promise<void> {
+  const write = (results: TestFileResult[]): void => writeFileSync(path, JSON.stringify(results));
   // Write after every file, so that the results so far survive if AVA is stopped.
-  write(await collect(events, projectDir, write));
+  write(await collectTestResults(events, projectDir, write));
 }
 
 const REASON_CHARS_MAX = 200;

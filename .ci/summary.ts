@@ -6,7 +6,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
-import type { FileResult } from './results.ts';
+import type { TestFileResult } from './results.ts';
 
 /** The run fails if more files than this are flaky. */
 export const FLAKY_FILES_MAX = 3;
@@ -16,7 +16,7 @@ export const FLAKY_FILES_MAX = 3;
 const REPEATED_FILES_MAX = 10;
 const SLOWEST_FILES = 10;
 
-export interface Outcome {
+export interface TestRunSummary {
   lines: string[];
   ok: boolean;
 }
@@ -25,15 +25,15 @@ export interface Outcome {
  * Builds the summary of a run. `again` holds the results of the files that were rerun; `status` is the exit status of
  * the first AVA run.
  */
-export function summarize(first: FileResult[], again: FileResult[], status: number): Outcome {
+export function summarizeTestRun(first: TestFileResult[], again: TestFileResult[], status: number): TestRunSummary {
   const repeated = new Map(again.map((result) => [result.file, result]));
   const last = first.map((result) => repeated.get(result.file) ?? result);
   const flaky = first.filter(({ file, failure }) => failure !== undefined && isGood(repeated.get(file)));
   const broken = last.filter((result) => !isGood(result));
 
   const lines: string[] = [];
-  if (flaky.length > 0) lines.push('flaky:', ...flaky.map(told));
-  if (broken.length > 0) lines.push('failed:', ...broken.map(told));
+  if (flaky.length > 0) lines.push('flaky:', ...flaky.map(formatFailure));
+  if (broken.length > 0) lines.push('failed:', ...broken.map(formatFailure));
   let failed = broken.reduce((sum, result) => sum + Math.max(1, result.failed), 0);
   if (flaky.length > FLAKY_FILES_MAX) {
     lines.push(`${flaky.length} files passed only alone; more than ${FLAKY_FILES_MAX} count as failed`);
@@ -50,26 +50,30 @@ export function summarize(first: FileResult[], again: FileResult[], status: numb
   return { lines, ok: failed === 0 && passed > 0 };
 }
 
-const isGood = (result: FileResult | undefined): boolean => result !== undefined && result.failure === undefined;
+const isGood = (result: TestFileResult | undefined): boolean => result !== undefined && result.failure === undefined;
 
-const told = ({ file, failure }: FileResult): string => `  ${file}: ${failure}`;
+const formatFailure = ({ file, failure }: TestFileResult): string => `  ${file}: ${failure}`;
 
 /** Reads a results file. The file is missing if AVA was killed before any test file finished. */
-const read = (path: string): FileResult[] =>
-  existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as FileResult[]) : [];
+const read = (path: string): TestFileResult[] =>
+  existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as TestFileResult[]) : [];
 
-function repeat(first: FileResult, results: string): FileResult {
+function repeat(first: TestFileResult, results: string): TestFileResult {
   const files = first.again?.files ?? [first.file];
   console.log(`\n--- once more, alone: ${files.join(' ')}`);
   const { status } = spawnSync('npm', ['test', '--', ...files], {
     stdio: 'inherit',
     env: { ...process.env, TEST_RESULTS: results },
   });
-  return joined(first, read(results), status);
+  return mergeRerunResults(first, read(results), status);
 }
 
 /** Computes the result of a file, or of a group of files that shared a process, from the reruns of the failed files. */
-export function joined({ file, again, skipped }: FileResult, results: FileResult[], status: number | null): FileResult {
+export function mergeRerunResults(
+  { file, again, skipped }: TestFileResult,
+  results: TestFileResult[],
+  status: number | null,
+): TestFileResult {
   const sum = (key: 'passed' | 'failed' | 'seconds'): number =>
     results.reduce((total, result) => total + result[key], 0);
   const bad = results.find((result) => !isGood(result));
@@ -87,7 +91,7 @@ export function joined({ file, again, skipped }: FileResult, results: FileResult
 }
 
 /** Reads the results of the comparison with Kubernetes. Each part counts as one test and is never rerun. */
-function readComparison(path: string): FileResult[] {
+function readComparison(path: string): TestFileResult[] {
   const parts = read(path);
   const failure = 'it wrote no results: see above';
   return parts.length > 0
@@ -103,7 +107,7 @@ function main(results: string, status: number, comparison: string | undefined): 
     .filter((result) => !isGood(result))
     .slice(0, REPEATED_FILES_MAX)
     .map((result, at) => repeat(result, `${results}.${at}`));
-  const { lines, ok } = summarize(
+  const { lines, ok } = summarizeTestRun(
     [...first, ...(comparison === undefined ? [] : readComparison(comparison))],
     again,
     status,

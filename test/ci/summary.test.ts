@@ -5,25 +5,25 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { PROJECT } from '#test/support/lab.ts';
-import { collect, type AvaEvent, type FileResult } from '../../.ci/results.ts';
-import { joined, summarize } from '../../.ci/summary.ts';
+import { collectTestResults, type AvaEvent, type TestFileResult } from '../../.ci/results.ts';
+import { mergeRerunResults, summarizeTestRun } from '../../.ci/summary.ts';
 
-const good = (file: string): FileResult => ({ file, passed: 2, failed: 0, skipped: 0, seconds: 1 });
-const bad = (file: string): FileResult => ({ ...good(file), passed: 1, failed: 1, failure: `${file} says why` });
-const last = (...args: Parameters<typeof summarize>): [string | undefined, boolean] => {
-  const { lines, ok } = summarize(...args);
+const good = (file: string): TestFileResult => ({ file, passed: 2, failed: 0, skipped: 0, seconds: 1 });
+const bad = (file: string): TestFileResult => ({ ...good(file), passed: 1, failed: 1, failure: `${file} says why` });
+const last = (...args: Parameters<typeof summarizeTestRun>): [string | undefined, boolean] => {
+  const { lines, ok } = summarizeTestRun(...args);
   return [lines.at(-1), ok];
 };
 
 test('the CI summary reports success when all files pass', (t) => {
-  t.deepEqual(summarize([good('a'), { ...good('b'), skipped: 1 }], [], 0), {
+  t.deepEqual(summarizeTestRun([good('a'), { ...good('b'), skipped: 1 }], [], 0), {
     lines: ['4 passed, 0 failed, 1 skipped'],
     ok: true,
   });
 });
 
 test('a file that passes when rerun alone counts as passed, and is listed as flaky with its first failure', (t) => {
-  const { lines, ok } = summarize([good('a'), bad('b')], [good('b')], 1);
+  const { lines, ok } = summarizeTestRun([good('a'), bad('b')], [good('b')], 1);
   t.deepEqual(lines, ['flaky:', '  b: b says why', '4 passed, 0 failed']);
   t.true(ok);
 });
@@ -46,10 +46,15 @@ test('the CI run fails if there are no results or no tests, or if AVA fails with
 
 test('among files that shared a process, only the failed ones are rerun, and one that fails again is named', (t) => {
   const first = { ...bad('test/x'), passed: 7, skipped: 1, again: { files: ['a', 'b'], passedElsewhere: 5 } };
-  t.deepEqual(joined(first, [good('a'), good('b')], 0), { ...good('test/x'), passed: 9, skipped: 1, seconds: 2 });
-  const failed = joined(first, [good('a'), bad('b')], 1);
+  t.deepEqual(mergeRerunResults(first, [good('a'), good('b')], 0), {
+    ...good('test/x'),
+    passed: 9,
+    skipped: 1,
+    seconds: 2,
+  });
+  const failed = mergeRerunResults(first, [good('a'), bad('b')], 1);
   t.deepEqual([failed.passed, failed.failed, failed.failure], [8, 1, 'b: b says why']);
-  t.is(joined(first, [], 137).failure, 'AVA ended with exit code 137');
+  t.is(mergeRerunResults(first, [], 137).failure, 'AVA ended with exit code 137');
 });
 
 test('when a shared test process exits early, each file with unfinished tests is rerun', async (t) => {
@@ -59,7 +64,7 @@ test('when a shared test process exits early, each file with unfinished tests is
     for (const title of ['a › one', 'b/c › one']) yield of('test-passed', title);
     yield { ...of('worker-failed'), signal: 'SIGKILL' };
   }
-  const [result] = await collect(events(), '/p');
+  const [result] = await collectTestResults(events(), '/p');
   t.like(result, { file: 'x', passed: 2, failure: 'its process ended: SIGKILL' });
   t.deepEqual(result?.again, { files: ['test/b/c.test.ts', 'test/d.test.ts'], passedElsewhere: 1 });
 });

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { canMakeNetns, MAIN } from '#test/support/lab.ts';
 import { removeTree } from '#test/support/reap.ts';
-import type { FileResult } from '../../.ci/results.ts';
+import type { TestFileResult } from '../../.ci/results.ts';
 import { findPrograms, startControlPlane, type RunningCluster } from './control-plane.ts';
 
 /**
@@ -71,7 +71,7 @@ async function startKontiki(directory: string, port: number): Promise<RunningClu
   throw new Error('Kontiki did not start');
 }
 
-const results: FileResult[] = [];
+const results: TestFileResult[] = [];
 
 async function runParts(names: string[]): Promise<void> {
   const flags = [

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { realProgramsIn } from '#test/support/real-programs.ts';
 import { readImports, type Imports } from './imports.ts';
-import type { FileResult } from '../../.ci/results.ts';
+import type { TestFileResult } from '../../.ci/results.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const RESULTS = join(ROOT, '.cache/near.json');
@@ -131,7 +131,7 @@ async function check(name: string, args: string[]): Promise<{ name: string; outp
 }
 
 /** Runs the test files and returns the results of those that finished. */
-async function runTests(files: string[]): Promise<{ results: FileResult[]; isGood: boolean }> {
+async function runTests(files: string[]): Promise<{ results: TestFileResult[]; isGood: boolean }> {
   if (files.length === 0) return { results: [], isGood: true };
   rmSync(RESULTS, { force: true });
   const child = spawn(process.execPath, [join(ROOT, 'node_modules/.bin/ava'), ...files], {
@@ -147,7 +147,7 @@ async function runTests(files: string[]): Promise<{ results: FileResult[]; isGoo
   }, STOP_AFTER_SECONDS * 1000);
   const status = await ended;
   clearTimeout(stop);
-  const results = existsSync(RESULTS) ? (JSON.parse(readFileSync(RESULTS, 'utf8')) as FileResult[]) : [];
+  const results = existsSync(RESULTS) ? (JSON.parse(readFileSync(RESULTS, 'utf8')) as TestFileResult[]) : [];
   const isBad = results.some(({ failure }) => failure !== undefined);
   return { results, isGood: !isBad && (status === 0 || isStopped) };
 }

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { VERSION } from '#src/node/version.ts';
-import { bringPackages } from '../../.build/packages.ts';
+import { copyProductionPackages } from '../../.build/packages.ts';
 import { type Lab, type Output, PROJECT } from './lab.ts';
 
 /** PATH as in a user's shell, without the programs of this checkout. */
@@ -36,7 +36,7 @@ export async function installPackage(lab: Lab): Promise<Project> {
   await npm(app, 'init', '-y');
   // Copy the packages in first. npm installs nothing else, and removes those that Kontiki does not list as
   // dependencies.
-  bringPackages(app);
+  copyProductionPackages(app);
   await npm(app, 'install', '--prefer-offline', `../kontiki-${VERSION}.tgz`);
   return { app, typed: (line) => lab.exec('bash', '-c', `cd ${app} && PATH=${PATH} && ${line}`) };
 }
