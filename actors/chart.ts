@@ -4,14 +4,14 @@
  * Imports: xstate's types.
  */
 import type { AnyStateNode } from 'xstate';
-import type { AboutState, Life } from './life.ts';
+import type { KindLifecycle, StateDescription } from './life.ts';
 
 /**
  * The pseudo source state of machine-level transitions, which apply in any state that does not handle the event itself.
  */
 export const ANY_STATE = '*';
 
-export interface Graph {
+export interface LifecycleGraph {
   initial: string;
   states: GraphState[];
   /** The transitions. Those that leave one state are in the order in which their guards are evaluated. */
@@ -43,13 +43,13 @@ interface Arrow {
   isEntering: boolean;
 }
 
-export function graphOf({ machine, states }: Life): Graph {
+export function buildLifecycleGraph({ machine, states }: KindLifecycle): LifecycleGraph {
   if (machine === undefined) return graphOfTable(states);
   const nodes: AnyStateNode[] = Object.values(machine.states);
   return {
     initial: machine.root.initial.target[0]?.key ?? '',
     states: nodes.map((node) => ({
-      ...stateOf(node.key, node.meta as AboutState | undefined),
+      ...stateOf(node.key, node.meta as StateDescription | undefined),
       isChoice: node.always !== undefined,
       actions: actionNames(node.entry),
     })),
@@ -59,7 +59,7 @@ export function graphOf({ machine, states }: Life): Graph {
 
 const GROUP = 'any';
 
-function graphOfTable(table: Life['states']): Graph {
+function graphOfTable(table: KindLifecycle['states']): LifecycleGraph {
   const rows = [...table];
   const closed = rows.filter(([, { next }]) => next !== undefined);
   const fromGroup =
@@ -74,8 +74,14 @@ function graphOfTable(table: Life['states']): Graph {
   };
 }
 
-function stateOf(name: string, about: AboutState | undefined): GraphState {
-  return { name, waitsFor: wordsOf(about), isSettled: about?.isSettled === true, isChoice: false, actions: [] };
+function stateOf(name: string, about: StateDescription | undefined): GraphState {
+  return {
+    name,
+    waitsFor: describeWaitsFor(about),
+    isSettled: about?.isSettled === true,
+    isChoice: false,
+    actions: [],
+  };
 }
 
 function arrowsOf(node: AnyStateNode, from: string): Arrow[] {
@@ -114,7 +120,7 @@ function labelOf({ event, guard, actions }: Arrow): string {
  * Renders a graph as a Mermaid state diagram. Arrows for which `isShared` is true are left out, because the page draws
  * the transitions common to all controllers only once.
  */
-export function chartOf(graph: Graph, isShared: (arrow: Arrow) => boolean = () => false): string {
+export function formatMermaidChart(graph: LifecycleGraph, isShared: (arrow: Arrow) => boolean = () => false): string {
   const arrows = graph.arrows.filter((arrow) => !isShared(arrow));
   const drawn = new Set(arrows.flatMap(({ from, to }) => [from, to]));
   const choices = new Set(graph.states.filter(({ isChoice }) => isChoice).map(({ name }) => name));
@@ -134,16 +140,16 @@ export function chartOf(graph: Graph, isShared: (arrow: Arrow) => boolean = () =
 }
 
 /** Formats the states of a state table as a Markdown list. */
-export function listOf({ states }: Life): string {
+export function formatStateList({ states }: KindLifecycle): string {
   const lines = [...states].map(([name, about]) => {
     const { next } = about;
     const then = next === undefined ? '' : next.length === 0 ? '; final' : `; next: \`${next.join('`, `')}\``;
-    return `- \`${name}\` waits for ${wordsOf(about) || 'a change'}${then}`;
+    return `- \`${name}\` waits for ${describeWaitsFor(about) || 'a change'}${then}`;
   });
   return lines.join('\n');
 }
 
-function wordsOf({ waitsFor = '' }: AboutState = {}): string {
+function describeWaitsFor({ waitsFor = '' }: StateDescription = {}): string {
   if (typeof waitsFor === 'string') return plain(waitsFor);
   try {
     return plain(waitsFor(ANY_FACTS).replaceAll('NaN', '…'));

@@ -10,7 +10,7 @@ import { type AnyStateMachine, StateMachine } from 'xstate';
  * The description of a state: a row of a state table, or the `meta` of a machine's state. `Facts` is the input from
  * which its text is generated.
  */
-export interface AboutState<Facts = never> {
+export interface StateDescription<Facts = never> {
   /** The text that completes "waits for …"; by default "a change". */
   readonly waitsFor?: string | ((facts: Facts) => string);
   /** True if an object in this state needs nothing until something changes, so that no actor is kept. */
@@ -25,14 +25,14 @@ export interface AboutState<Facts = never> {
 }
 
 /** The states of a kind, keyed by name. A new object is in the first state. */
-export type StateTable<Facts = never> = Readonly<Record<string, AboutState<Facts>>>;
+export type StateTable<Facts = never> = Readonly<Record<string, StateDescription<Facts>>>;
 
-export interface Life {
+export interface KindLifecycle {
   /**
    * The states of an object. They exclude a machine's transient states, `catchingUp` and `backingOff`, which are states
    * of the actor.
    */
-  readonly states: ReadonlyMap<string, AboutState>;
+  readonly states: ReadonlyMap<string, StateDescription>;
   /** The kind's state machine; absent if it has a state table. */
   readonly machine?: AnyStateMachine;
   /**
@@ -42,7 +42,7 @@ export interface Life {
   readonly canFollow: (from: string, to: string) => boolean;
 }
 
-export function lifeOf(source: AnyStateMachine | StateTable): Life {
+export function buildLifecycle(source: AnyStateMachine | StateTable): KindLifecycle {
   const states = isMachine(source) ? describedStates(source) : new Map(Object.entries(source));
   const reachable = new Map([...states.keys()].map((name) => [name, reachableFrom(name, states)]));
   return {
@@ -56,12 +56,12 @@ function isMachine(source: AnyStateMachine | StateTable): source is AnyStateMach
   return source instanceof StateMachine;
 }
 
-function describedStates({ states }: AnyStateMachine): Map<string, AboutState> {
+function describedStates({ states }: AnyStateMachine): Map<string, StateDescription> {
   const described = Object.values(states).filter(({ meta }) => meta !== undefined);
-  return new Map(described.map(({ key, meta }) => [key, meta as AboutState]));
+  return new Map(described.map(({ key, meta }) => [key, meta as StateDescription]));
 }
 
-function reachableFrom(from: string, states: Life['states']): ReadonlySet<string> {
+function reachableFrom(from: string, states: KindLifecycle['states']): ReadonlySet<string> {
   const reached = new Set([from]);
   // Iterating over a Set also visits the elements that are added meanwhile.
   for (const name of reached) for (const next of states.get(name)?.next ?? states.keys()) reached.add(next);

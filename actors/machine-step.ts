@@ -4,28 +4,28 @@
  * Imports: xstate.
  */
 import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
-import type { LifecycleEvent, WriteStatus } from './machine.ts';
-import type { Intent, Observation, Plan } from './plan.ts';
-import { unstartedScope } from './unstarted-scope.ts';
+import type { LifecycleEvent, WriteStatusIntent } from './machine.ts';
+import type { ActorIntent, ActorObservation, ReconcilePlan } from './plan.ts';
+import { createUnstartedActorScope } from './unstarted-scope.ts';
 
 /** The guards and actions that led a machine to its state, by the names in its state chart. */
-export interface Decision {
+export interface MachineDecision {
   /** The guards that were true, in the order of evaluation. */
   readonly guards: string[];
   /** The actions that returned an intent. */
   readonly actions: string[];
 }
 
-export interface MachineStep<I extends Intent> extends Decision {
+export interface MachineStep<I extends ActorIntent> extends MachineDecision {
   snapshot: AnyMachineSnapshot;
-  intents: (I | WriteStatus)[];
+  intents: (I | WriteStatusIntent)[];
   /** The delay of the earliest timer that makes the host observe the object again. */
   wakeAfterMs: number | undefined;
   /** The time until TIMER.retry. */
   retryAfterMs: number | undefined;
 }
 
-export class MachineStepper<I extends Intent> {
+export class MachineStepper<I extends ActorIntent> {
   /** The initial snapshot. Snapshots are immutable, so all actors of a machine share it. */
   readonly initial: AnyMachineSnapshot;
   readonly #machine: AnyStateMachine;
@@ -36,7 +36,7 @@ export class MachineStepper<I extends Intent> {
   constructor(machine: AnyStateMachine) {
     this.#machine = machine;
     this.#scope = {
-      ...unstartedScope(),
+      ...createUnstartedActorScope(),
       actionExecutor: (action) => this.#current && this.#execute(this.#current, action),
     };
     this.#scope.system.inspect((inspected) => {
@@ -84,11 +84,14 @@ export class MachineStepper<I extends Intent> {
  * Returns, as a plan, what a fresh machine (as on a new leader) decides from this observation. The plan's state uses
  * the name from earlier releases, on which programs rely.
  */
-export function planOf<I extends Intent>(machine: AnyStateMachine, facts: Observation): Plan<I> {
+export function planFromMachine<I extends ActorIntent>(
+  machine: AnyStateMachine,
+  facts: ActorObservation,
+): ReconcilePlan<I> {
   const stepper = new MachineStepper<I>(machine);
   const { snapshot, intents, wakeAfterMs } = stepper.step(stepper.initial, { type: 'OBSERVED', facts });
   const state = snapshot.value as string;
-  const write = intents.find((intent): intent is WriteStatus => intent.kind === 'writeStatus');
+  const write = intents.find((intent): intent is WriteStatusIntent => intent.kind === 'writeStatus');
   return {
     state: (machine.states[state]?.meta as { formerName?: string } | undefined)?.formerName ?? state,
     intents: intents.filter((intent): intent is I => intent !== write),

@@ -12,8 +12,8 @@
  */
 import { type AnyStateMachine, assign, createMachine } from 'xstate';
 import { backoffMs } from '#src/base/backoff.ts';
-import type { AboutState } from './life.ts';
-import type { Failure, Intent, Observation, Plan } from './plan.ts';
+import type { StateDescription } from './life.ts';
+import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from './plan.ts';
 
 /** The first retry delay after a failed intent. It doubles with each further failure. */
 const RETRY_MIN_MS = 200;
@@ -25,33 +25,36 @@ const STALE_RETRY_MIN_MS = 10;
 const RETRY_MAX_MS = 60_000;
 
 /** The retry state, which is part of every machine's context. */
-export interface Attempts {
+export interface IntentRetryState {
   /** The number of failed intents since the last success. */
   readonly failures: number;
   /** The last failure that was not caused by a stale cache. */
-  readonly failure: Failure | undefined;
+  readonly failure: IntentFailure | undefined;
 }
 
-export type LifecycleEvent<Facts = Observation> =
+export type LifecycleEvent<Facts = ActorObservation> =
   /** The host sends OBSERVED only after the informers have seen the actor's own writes. */
   | { readonly type: 'OBSERVED'; readonly facts: Facts }
   /** `facts` is the observation from which the intents were decided. */
-  | { readonly type: 'DONE'; readonly facts: Facts; readonly intents: readonly Intent[] }
+  | { readonly type: 'DONE'; readonly facts: Facts; readonly intents: readonly ActorIntent[] }
   /** `isStale` marks a conflict or a missing object, which only means that the cache was stale. */
-  | { readonly type: 'REFUSED'; readonly failure: Failure; readonly isStale: boolean }
+  | { readonly type: 'REFUSED'; readonly failure: IntentFailure; readonly isStale: boolean }
   | { readonly type: 'TIMER.retry' };
 
 /** The argument of a kind's guards, actions and delays. They run for OBSERVED and DONE only. */
-export interface Situation<Facts, Context = object> {
-  readonly context: Attempts & Context;
-  readonly event: { readonly facts: Facts; readonly intents?: readonly Intent[] };
+export interface MachineArgs<Facts, Context = object> {
+  readonly context: IntentRetryState & Context;
+  readonly event: { readonly facts: Facts; readonly intents?: readonly ActorIntent[] };
 }
 
 /**
  * Starts a timer with the named delay. `retry` sends TIMER.retry; any other timer makes the host observe the object
  * again.
  */
-export const timer = <const Delay extends string>(delay: Delay) => ({ type: 'timer' as const, params: delay });
+export const startTimerAction = <const Delay extends string>(delay: Delay) => ({
+  type: 'timer' as const,
+  params: delay,
+});
 
 type Actions<Action, Delay> = readonly (Action | 'writeStatus' | { type: 'timer'; params: Delay })[];
 
@@ -67,7 +70,7 @@ interface TransitionConfig<Guard, Action, Delay> {
  * `always`.
  */
 interface StateConfig<Facts, Guard, Action, Delay> {
-  readonly meta?: AboutState<Facts>;
+  readonly meta?: StateDescription<Facts>;
   readonly entry?: Actions<Action, Delay>;
   readonly always?: readonly TransitionConfig<Guard, Action, Delay>[];
   readonly on?: { readonly DONE: readonly TransitionConfig<Guard, Action, Delay>[] };
@@ -75,7 +78,7 @@ interface StateConfig<Facts, Guard, Action, Delay> {
 
 interface LifecycleConfig<
   Facts,
-  I extends Intent,
+  I extends ActorIntent,
   Context,
   Guard extends string,
   Action extends string,
@@ -86,16 +89,16 @@ interface LifecycleConfig<
   /** The kinds of intent that the machine's controller carries out, apart from `writeStatus`. */
   readonly intents?: readonly I['kind'][];
   readonly context?: Context;
-  readonly guards: Record<Guard, (situation: Situation<Facts, Context>) => boolean>;
+  readonly guards: Record<Guard, (situation: MachineArgs<Facts, Context>) => boolean>;
   /** The named actions. Each returns one or more intents, or undefined if there is nothing to do. */
   readonly actions: Record<
     Action,
-    (situation: Situation<Facts, Context>) => I | readonly I[] | WriteStatus | undefined
+    (situation: MachineArgs<Facts, Context>) => I | readonly I[] | WriteStatusIntent | undefined
   >;
   /** Actions that change the context. */
-  readonly updates?: Record<Update, (situation: Situation<Facts, Context>) => Partial<Context>>;
+  readonly updates?: Record<Update, (situation: MachineArgs<Facts, Context>) => Partial<Context>>;
   /** The named delays, in milliseconds. A result of undefined starts no timer. */
-  readonly delays?: Record<Delay, (situation: Situation<Facts, Context>) => number | undefined>;
+  readonly delays?: Record<Delay, (situation: MachineArgs<Facts, Context>) => number | undefined>;
   /** The timers that every observation starts, also during a back-off. */
   readonly timers?: readonly NoInfer<Delay>[];
   readonly states: NoInfer<Record<string, StateConfig<Facts, Guard, Action | Update, Delay>>>;
@@ -105,18 +108,22 @@ interface LifecycleConfig<
  * The intent to write the status. It is left out of a step that has other intents, so that a status is never stored
  * before the writes that it reports.
  */
-export interface WriteStatus {
+export interface WriteStatusIntent {
   readonly kind: 'writeStatus';
   readonly status: object;
 }
 
 /** Returns the factory for a kind's machine. The machine's `states` must include the transient state `observing`. */
-export function setupLifecycle<Facts extends Observation, I extends Intent, Context extends object = object>() {
+export function setupLifecycle<
+  Facts extends ActorObservation,
+  I extends ActorIntent,
+  Context extends object = object,
+>() {
   return <Guard extends string, Action extends string, Update extends string = never, Delay extends string = never>(
     config: LifecycleConfig<Facts, I, Context, Guard, Action, Update, Delay>,
   ): AnyStateMachine => {
     const { id, context, guards, actions, updates, delays, states } = config;
-    const timers = (config.timers ?? []).map(timer);
+    const timers = (config.timers ?? []).map(startTimerAction);
     const changes = Object.entries({ ...updates, countRefusal, forgetRefusals });
     const assignments = Object.fromEntries(changes.map(([name, change]) => [name, assign(change as never)]));
     const chart = {
@@ -135,7 +142,7 @@ export function setupLifecycle<Facts extends Observation, I extends Intent, Cont
         // During a back-off only the status, which reports the failure, is written. Its success does not end the
         // back-off.
         backingOff: {
-          entry: timer('retry'),
+          entry: startTimerAction('retry'),
           on: { OBSERVED: { actions: ['writeStatus', ...timers] }, DONE: {}, 'TIMER.retry': 'catchingUp' },
         },
       },
@@ -150,20 +157,23 @@ export function setupLifecycle<Facts extends Observation, I extends Intent, Cont
   };
 }
 
-function writeStatus({ event: { facts } }: Situation<Observation>): WriteStatus | undefined {
+function writeStatus({ event: { facts } }: MachineArgs<ActorObservation>): WriteStatusIntent | undefined {
   return facts.status === undefined ? undefined : { kind: 'writeStatus', status: facts.status };
 }
 
-function countRefusal(refused: { context: Attempts; event: Extract<LifecycleEvent, { type: 'REFUSED' }> }): Attempts {
+function countRefusal(refused: {
+  context: IntentRetryState;
+  event: Extract<LifecycleEvent, { type: 'REFUSED' }>;
+}): IntentRetryState {
   const { context, event } = refused;
   return { failures: context.failures + 1, failure: event.isStale ? context.failure : event.failure };
 }
 
-function forgetRefusals(): Attempts {
+function forgetRefusals(): IntentRetryState {
   return { failures: 0, failure: undefined };
 }
 
-function retry({ context: { failures, failure } }: { context: Attempts }): number {
+function retry({ context: { failures, failure } }: { context: IntentRetryState }): number {
   const firstMs = failure === undefined ? STALE_RETRY_MIN_MS : RETRY_MIN_MS;
   return backoffMs({ firstMs, maxMs: RETRY_MAX_MS }, failures);
 }
@@ -172,7 +182,7 @@ function retry({ context: { failures, failure } }: { context: Attempts }): numbe
  * The generic machine for kinds that have a state table. It only carries out the intents that their plan function has
  * decided.
  */
-export const planMachine = setupLifecycle<Plan<Intent>, Intent>()({
+export const planExecutorMachine = setupLifecycle<ReconcilePlan<ActorIntent>, ActorIntent>()({
   id: 'plan',
   guards: {},
   actions: { performPlan: ({ event }) => event.facts.intents },

@@ -6,19 +6,19 @@
 import type { ClockReading } from '#src/base/stored-time.ts';
 
 /** A step that a machine or a plan asks its host to perform. Each machine and plan has a closed union of its own. */
-export interface Intent {
+export interface ActorIntent {
   kind: string;
 }
 
 /** The time at which a plan is made, and the last failure that it must take into account. */
-export interface Now {
+export interface PlanContext {
   /** The wall-clock time. */
   readonly nowMs: number;
   /** The last failed intent. It is cleared when an intent succeeds. */
-  readonly failure?: Failure | undefined;
+  readonly failure?: IntentFailure | undefined;
 }
 
-export interface Failure {
+export interface IntentFailure {
   /** The kind of the intent that failed. */
   readonly intent: string;
   readonly message: string;
@@ -27,27 +27,27 @@ export interface Failure {
 /**
  * The full context passed to every plan, including a clock reading. Plans that delete objects by age need that reading.
  */
-export type WatchedNow = Now & ClockReading;
+export type ClockedPlanContext = PlanContext & ClockReading;
 
 /** An Event to record for the object. */
-export interface Note {
+export interface PlannedEvent {
   readonly type: 'Normal' | 'Warning';
   readonly reason: string;
   readonly message: string;
 }
 
 /** The fields common to the observations of all kinds and to all plans. */
-export interface Observation {
+export interface ActorObservation {
   /** The status to write; undefined if the stored one is the same. It is written only when there are no intents. */
   readonly status?: object | undefined;
   /** The Events to record. They are recorded only if they differ from those of the last observation. */
-  readonly notes?: readonly Note[];
+  readonly notes?: readonly PlannedEvent[];
   /** The states of parts with their own lifecycles, such as the ordinals of a StatefulSet, as far as they exist. */
   readonly parts?: ReadonlyMap<number, string> | undefined;
 }
 
 /** The state of an object, and the steps that it needs now. */
-export interface Plan<I extends Intent, State extends string = string> extends Observation {
+export interface ReconcilePlan<I extends ActorIntent, State extends string = string> extends ActorObservation {
   readonly state: State;
   /** The steps, in order. Their effects are observed before the next plan is made. */
   readonly intents: readonly I[];

@@ -44,7 +44,7 @@ export interface RevisionsInput {
   readonly hashLabel: string;
 }
 
-export interface Revisions {
+export interface RevisionsPlan {
   /** The owner's revisions, oldest first. */
   readonly history: readonly ControllerRevision[];
   /** The revision of the current template; undefined until it is stored. */
@@ -57,7 +57,7 @@ export interface Revisions {
   readonly intents: readonly RevisionIntent[];
 }
 
-export function planRevisions({ owner, revisions, isTaken, hashLabel }: RevisionsInput): Revisions {
+export function planRevisions({ owner, revisions, isTaken, hashLabel }: RevisionsInput): RevisionsPlan {
   const collisions = owner.status?.collisionCount;
   const uid = owner.metadata?.uid;
   const history = revisions.filter((one) => controllerOf(one)?.uid === uid).toSorted(byAge);
@@ -103,7 +103,7 @@ export function surplusRevisions(
 }
 
 /** The template that a revision holds. */
-export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
+export function podTemplateOfRevision({ data }: ControllerRevision): PodTemplateSpec {
   const { spec } = data as { spec: { template: PodTemplateSpec & { $patch?: string } } };
   const { $patch: _, ...template } = spec.template;
   return template;

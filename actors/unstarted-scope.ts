@@ -5,7 +5,7 @@
 import { type ActorLogic, type AnyActorScope, type AnyEventObject, createActor, type Snapshot } from 'xstate';
 import { assert } from '#src/base/fault.ts';
 
-export function unstartedScope(): AnyActorScope {
+export function createUnstartedActorScope(): AnyActorScope {
   let scope: AnyActorScope | undefined;
   const idle: Snapshot<undefined> = { status: 'active', output: undefined, error: undefined };
   const logic: ActorLogic<Snapshot<undefined>, AnyEventObject> = {

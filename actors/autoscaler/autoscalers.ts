@@ -2,14 +2,20 @@
  * The HorizontalPodAutoscaler controller. Every 15 seconds it reads each autoscaler's metrics and the scale of its
  * target, and makes one decision (actors/autoscaler/plan.ts). Between two syncs it only records the last decision.
  */
-import { concluded, decide, type Decision, NO_MEMORY, type TargetScale } from '#actors/autoscaler/plan.ts';
+import {
+  completeScalingDecision,
+  decideScaling,
+  EMPTY_SCALING_HISTORY,
+  type ScalingDecision,
+  type TargetScale,
+} from '#actors/autoscaler/plan.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
-import type { Act } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/acts.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
-import { NAMESPACE } from '#actors/controllers/informers.ts';
+import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
 import type { StateTable } from '#actors/life.ts';
-import type { Plan } from '#actors/plan.ts';
+import type { ReconcilePlan } from '#actors/plan.ts';
 import { asHere, isAsHere } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
@@ -19,52 +25,52 @@ import { parseLabelSelector } from '#src/api/selectors.ts';
 import { HOME_LABEL } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { createReadings } from './metric-readings.ts';
+import { createMetricReader } from './metric-readings.ts';
 
 /** The sync interval, as in kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
-export const LOOK_EVERY_MS = 15_000;
+export const AUTOSCALER_SYNC_PERIOD_MS = 15_000;
 /**
  * The age at which an autoscaler's history is discarded. Another node has been leader meanwhile, so this node starts
  * afresh like any new leader.
  */
 const MEMORY_MS = 300_000;
 
-interface Look {
+interface SyncResult {
   atMs: number;
   uid: string;
   generation: number;
-  decision: Omit<Decision, 'rescale'>;
+  decision: Omit<ScalingDecision, 'rescale'>;
   /** The label selector for the Pods of the scale target. */
   selector: string;
 }
 
 interface Facts {
   autoscaler: HorizontalPodAutoscaler;
-  last: Look | undefined;
+  last: SyncResult | undefined;
   nowMs: number;
 }
 
-interface LookIntent {
+interface SyncIntent {
   readonly kind: 'look';
 }
 
-export const autoscalers: Controller = {
+export const autoscalerController: Controller = {
   reads: [AUTOSCALERS],
   host(context) {
     const { informers, clock } = context;
-    const looks = new Map<string, Look>();
+    const looks = new Map<string, SyncResult>();
     const all = informers.whole<HorizontalPodAutoscaler>(AUTOSCALERS);
     all.onChange((type, autoscaler) => {
       if (type === 'DELETED') looks.delete(objectKey(autoscaler));
     });
-    return defineController<HorizontalPodAutoscaler, Facts, Plan<LookIntent>, LookIntent>({
+    return defineController<HorizontalPodAutoscaler, Facts, ReconcilePlan<SyncIntent>, SyncIntent>({
       kind: 'HorizontalPodAutoscaler',
       apiVersion: 'autoscaling/v2',
       resource: AUTOSCALERS,
       component: 'horizontal-pod-autoscaler',
       wakes: [],
       observe: (autoscaler) => ({ autoscaler, last: looks.get(objectKey(autoscaler)), nowMs: clock.monotonicMs() }),
-      plan: planLook,
+      plan: planAutoscalerSync,
       life: STATES,
       perform: {
         async look(_, act) {
@@ -84,14 +90,15 @@ const STATES = {
 } as const satisfies StateTable;
 
 /** Decides whether an autoscaler is due for its next sync. Pure. */
-export function planLook({ autoscaler, last, nowMs }: Facts): Plan<LookIntent, keyof typeof STATES> {
+export function planAutoscalerSync({ autoscaler, last, nowMs }: Facts): ReconcilePlan<SyncIntent, keyof typeof STATES> {
   const { uid = '', generation = 0 } = autoscaler.metadata;
   // This autoscaler was propagated with its target. The autoscaler in the owner cluster scales the target for all
   // clusters.
   if (autoscaler.metadata.labels?.[HOME_LABEL] !== undefined) return { state: 'waiting', intents: [] };
   const isCurrent = last?.uid === uid && last.generation === generation;
-  const leftMs = isCurrent ? last.atMs + LOOK_EVERY_MS - nowMs : 0;
-  if (!isCurrent || leftMs <= 0) return { state: 'looking', intents: [{ kind: 'look' }], wakeAfterMs: LOOK_EVERY_MS };
+  const leftMs = isCurrent ? last.atMs + AUTOSCALER_SYNC_PERIOD_MS - nowMs : 0;
+  if (!isCurrent || leftMs <= 0)
+    return { state: 'looking', intents: [{ kind: 'look' }], wakeAfterMs: AUTOSCALER_SYNC_PERIOD_MS };
   const { status } = last.decision;
   return {
     state: 'waiting',
@@ -103,9 +110,9 @@ export function planLook({ autoscaler, last, nowMs }: Facts): Plan<LookIntent, k
 
 async function reconcile(
   context: ControllerContext,
-  looks: ReadonlyMap<string, Look>,
-  act: Act<HorizontalPodAutoscaler>,
-): Promise<Look> {
+  looks: ReadonlyMap<string, SyncResult>,
+  act: IntentContext<HorizontalPodAutoscaler>,
+): Promise<SyncResult> {
   const { clock } = context;
   const { object: autoscaler } = act;
   const { namespace = '', uid = '', generation = 0 } = autoscaler.metadata;
@@ -115,28 +122,28 @@ async function reconcile(
   const target = await targetOf(context, autoscaler);
   const selector = 'error' in target ? '' : target.selector;
   const pods = podsOf(context, namespace, selector);
-  const read = createReadings(context, { namespace, selector });
+  const read = createMetricReader(context, { namespace, selector });
   const wanted = selector === '' ? [] : (autoscaler.spec?.metrics ?? []);
-  const decision = decide({
+  const decision = decideScaling({
     autoscaler,
     scale: target,
     pods,
     readings: await Promise.all(wanted.map(read)),
     rivals: rivalsOf(looks, { key, namespace, pods }),
-    memory: isRecent ? last.decision.memory : NO_MEMORY,
+    memory: isRecent ? last.decision.memory : EMPTY_SCALING_HISTORY,
     nowMs: clock.wallMs(),
   });
   const refusal = 'error' in target ? undefined : await rescale(act, target.resource, decision);
-  const done = concluded(decision, clock.wallMs(), refusal);
+  const done = completeScalingDecision(decision, clock.wallMs(), refusal);
   for (const note of done.notes) act.note(note);
   return { atMs: clock.monotonicMs(), uid, generation, decision: done, selector };
 }
 
 /** Changes the scale of the target. Returns the reason if the write was refused. */
 async function rescale(
-  act: Act<HorizontalPodAutoscaler>,
+  act: IntentContext<HorizontalPodAutoscaler>,
   resource: ResourceRef,
-  { rescale: change }: Decision,
+  { rescale: change }: ScalingDecision,
 ): Promise<string | undefined> {
   if (change === undefined) return undefined;
   const { metadata, spec } = act.object;
@@ -197,12 +204,12 @@ async function targetOf(
 function podsOf({ informers }: ControllerContext, namespace: string, selector: string): Pod[] {
   if (selector === '') return [];
   const wanted = parseLabelSelector(selector);
-  return informers.pods.byIndex(NAMESPACE, namespace).filter(({ metadata }) => wanted.matches(metadata.labels));
+  return informers.pods.byIndex(NAMESPACE_INDEX, namespace).filter(({ metadata }) => wanted.matches(metadata.labels));
 }
 
 /** Returns the autoscalers, including this one, whose targets select any of these Pods. */
 function rivalsOf(
-  looks: ReadonlyMap<string, Look>,
+  looks: ReadonlyMap<string, SyncResult>,
   { key, namespace, pods }: { key: string; namespace: string; pods: readonly Pod[] },
 ): string[] {
   const others = [...looks].filter(([other, { selector }]) => {

@@ -9,7 +9,7 @@ import type { MetricIdentifier, MetricSpec } from '#src/api/objects/autoscaling-
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Reading } from './metrics.ts';
+import type { MetricReading } from './metrics.ts';
 import type { PodReading } from './replicas.ts';
 
 const POD_METRICS = { group: 'metrics.k8s.io', version: 'v1beta1', resource: 'pods' };
@@ -37,13 +37,13 @@ interface Selected {
 }
 
 /** Creates the metric reader for one sync of an autoscaler. All metrics of that sync share one list of Pod metrics. */
-export function createReadings(
+export function createMetricReader(
   context: Pick<ControllerContext, 'client' | 'readApi'>,
   { namespace, selector }: Selected,
 ) {
   let usage: Promise<readonly PodMetrics[]> | undefined;
 
-  async function ofResource(resource: string, container: string | undefined): Promise<Reading> {
+  async function ofResource(resource: string, container: string | undefined): Promise<MetricReading> {
     usage ??= context.client
       .list<PodMetrics>(POD_METRICS, { namespace, labelSelector: selector })
       .then(({ items }) => items);
@@ -75,7 +75,7 @@ export function createReadings(
 
   const labelsOf = ({ selector: wanted }: MetricIdentifier): string => formatLabelSelector(wanted);
 
-  async function ofPods(metric: MetricIdentifier): Promise<Reading> {
+  async function ofPods(metric: MetricIdentifier): Promise<MetricReading> {
     const path = pathOf(['pods', '*', metric.name], { labelSelector: selector, metricLabelSelector: labelsOf(metric) });
     const values = await valuesOf(context, CUSTOM, path);
     return {
@@ -92,7 +92,7 @@ export function createReadings(
     };
   }
 
-  async function ofObject({ metric, describedObject }: NonNullable<MetricSpec['object']>): Promise<Reading> {
+  async function ofObject({ metric, describedObject }: NonNullable<MetricSpec['object']>): Promise<MetricReading> {
     const { kind, name, apiVersion = 'v1' } = describedObject;
     const group = apiVersion.includes('/') ? (apiVersion.split('/')[0] ?? '') : '';
     const found = context.client.kinds().find((one) => one.kind === kind && one.group === group);
@@ -103,12 +103,12 @@ export function createReadings(
     return { total: milli(value?.value ?? '0') };
   }
 
-  async function ofExternal(metric: MetricIdentifier): Promise<Reading> {
+  async function ofExternal(metric: MetricIdentifier): Promise<MetricReading> {
     const values = await valuesOf(context, EXTERNAL, pathOf([metric.name], { labelSelector: labelsOf(metric) }));
     return { total: values.reduce((sum, { value = '0' }) => sum + milli(value), 0) };
   }
 
-  return async ({ resource, containerResource, pods, object, external }: MetricSpec): Promise<Reading> => {
+  return async ({ resource, containerResource, pods, object, external }: MetricSpec): Promise<MetricReading> => {
     try {
       if (resource) return await ofResource(resource.name, undefined);
       if (containerResource) return await ofResource(containerResource.name, containerResource.container);

@@ -14,20 +14,20 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { formatQuantity, parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import {
-  byAverage,
-  byShare,
-  byTotal,
-  byUtilization,
-  Unmeasured,
+  replicasForPodAverage,
+  replicasForValuePerPod,
+  replicasForTotalValue,
+  replicasForUtilization,
+  MetricUnavailableError,
   type PodReadings,
-  type Proposal,
-  type Tolerance,
+  type ReplicaProposal,
+  type ScalingTolerance,
 } from './replicas.ts';
 
 /** The reading of a metric: values by Pod, a single value in milli-units, or an error. */
-export type Reading = { pods: PodReadings } | { total: number } | { error: string };
+export type MetricReading = { pods: PodReadings } | { total: number } | { error: string };
 
-export interface Scale {
+export interface TargetReplicaCounts {
   /** The target's desired replicas (`replicas`) and existing replicas (`present`). */
   replicas: number;
   present: number;
@@ -38,7 +38,7 @@ export interface Scale {
   everywhere?: number;
 }
 
-export interface Judged {
+export interface EvaluatedMetric {
   /** The metric's name as it appears in the reason for a rescale. */
   name: string;
   replicas: number;
@@ -49,7 +49,7 @@ export interface Judged {
  * A metric that yielded no replica count. `reason` and `message` are for its condition and Event; `summary` is for the
  * Event about all metrics.
  */
-export interface Refused {
+export interface FailedMetric {
   reason: string;
   message: string;
   summary: string;
@@ -57,9 +57,9 @@ export interface Refused {
 
 interface Facts {
   autoscaler: HorizontalPodAutoscaler;
-  reading: Reading;
+  reading: MetricReading;
   pods: readonly Pod[];
-  scale: Scale;
+  scale: TargetReplicaCounts;
   nowMs: number;
 }
 
@@ -74,12 +74,12 @@ function quantity(value: number, resource = ''): string {
   return formatQuantity({ nano: BigInt(Math.round(value / 1000)) * 1_000_000_000n, format: 'BinarySI' });
 }
 
-function toleranceOf({ spec }: HorizontalPodAutoscaler): Tolerance {
+function toleranceOf({ spec }: HorizontalPodAutoscaler): ScalingTolerance {
   const of = (text: string | undefined): number => (text === undefined ? TOLERANCE : milli(text) / 1000);
   return { up: of(spec?.behavior?.scaleUp?.tolerance), down: of(spec?.behavior?.scaleDown?.tolerance) };
 }
 
-export function judge(metric: MetricSpec, facts: Facts): Judged | Refused {
+export function evaluateMetric(metric: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
   const judges = {
     Resource: ofResource,
     ContainerResource: ofResource,
@@ -95,7 +95,7 @@ export function judge(metric: MetricSpec, facts: Facts): Judged | Refused {
   return judges[kind](metric, facts);
 }
 
-const asked = ({ autoscaler, pods, scale, nowMs }: Facts) => ({
+const replicaCalculatorInput = ({ autoscaler, pods, scale, nowMs }: Facts) => ({
   pods,
   nowMs,
   replicas: scale.replicas,
@@ -107,23 +107,25 @@ function attempt<T>(work: () => T): T | string {
   try {
     return work();
   } catch (error) {
-    if (error instanceof Unmeasured) return error.message;
+    if (error instanceof MetricUnavailableError) return error.message;
     throw error;
   }
 }
 
-function ofResource(metric: MetricSpec, facts: Facts): Judged | Refused {
+function ofResource(metric: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
   const { containerResource } = metric;
   const { name = '', target } = containerResource ?? metric.resource ?? {};
   const container = containerResource?.container;
   const isRaw = target?.averageValue !== undefined;
-  const proposal = attempt((): Proposal => {
+  const proposal = attempt((): ReplicaProposal => {
     const { reading } = facts;
     if (!('pods' in reading))
-      throw new Unmeasured(`unable to get metrics for resource ${name}: ${'error' in reading ? reading.error : ''}`);
-    const about = { ...asked(facts), readings: reading.pods, resource: name };
-    if (isRaw) return byAverage(about, milli(target.averageValue));
-    return byUtilization(
+      throw new MetricUnavailableError(
+        `unable to get metrics for resource ${name}: ${'error' in reading ? reading.error : ''}`,
+      );
+    const about = { ...replicaCalculatorInput(facts), readings: reading.pods, resource: name };
+    if (isRaw) return replicasForPodAverage(about, milli(target.averageValue));
+    return replicasForUtilization(
       { ...about, ...(container === undefined ? {} : { container }) },
       target?.averageUtilization ?? 0,
     );
@@ -152,13 +154,18 @@ function ofResource(metric: MetricSpec, facts: Facts): Judged | Refused {
   };
 }
 
-function ofPods({ pods: source }: MetricSpec, facts: Facts): Judged | Refused {
+function ofPods({ pods: source }: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
   const { metric = { name: '' }, target } = source ?? {};
-  const proposal = attempt((): Proposal => {
+  const proposal = attempt((): ReplicaProposal => {
     const { reading } = facts;
     if (!('pods' in reading))
-      throw new Unmeasured(`unable to get metric ${metric.name}: ${'error' in reading ? reading.error : ''}`);
-    return byAverage({ ...asked(facts), readings: reading.pods }, milli(target?.averageValue));
+      throw new MetricUnavailableError(
+        `unable to get metric ${metric.name}: ${'error' in reading ? reading.error : ''}`,
+      );
+    return replicasForPodAverage(
+      { ...replicaCalculatorInput(facts), readings: reading.pods },
+      milli(target?.averageValue),
+    );
   });
   if (typeof proposal === 'string')
     return {
@@ -184,18 +191,21 @@ function ofTotal(
 ): { replicas: number; current: MetricValueStatus } | string {
   const { reading, scale } = facts;
   return attempt(() => {
-    if (!('total' in reading)) throw new Unmeasured(unable('error' in reading ? reading.error : ''));
-    const about = asked(facts);
+    if (!('total' in reading)) throw new MetricUnavailableError(unable('error' in reading ? reading.error : ''));
+    const about = replicaCalculatorInput(facts);
     if (target?.averageValue !== undefined) {
-      const share = byShare(reading.total, milli(target.averageValue), { ...about, replicas: scale.present });
+      const share = replicasForValuePerPod(reading.total, milli(target.averageValue), {
+        ...about,
+        replicas: scale.present,
+      });
       return { replicas: share.replicas, current: { averageValue: quantity(share.average) } };
     }
-    const replicas = byTotal(about, reading.total / milli(target?.value));
+    const replicas = replicasForTotalValue(about, reading.total / milli(target?.value));
     return { replicas, current: { value: quantity(reading.total) } };
   });
 }
 
-function ofObject({ object }: MetricSpec, facts: Facts): Judged | Refused {
+function ofObject({ object }: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
   const { metric = { name: '' }, describedObject = { kind: '', name: '' }, target } = object ?? {};
   const { kind, name } = describedObject;
   const namespace = facts.autoscaler.metadata.namespace ?? '';
@@ -218,7 +228,7 @@ function ofObject({ object }: MetricSpec, facts: Facts): Judged | Refused {
   };
 }
 
-function ofExternal({ external }: MetricSpec, facts: Facts): Judged | Refused {
+function ofExternal({ external }: MetricSpec, facts: Facts): EvaluatedMetric | FailedMetric {
   const { metric = { name: '' }, target } = external ?? {};
   const namespace = facts.autoscaler.metadata.namespace ?? '';
   const shown = `${namespace}/${metric.name}/${goText(metric.selector)}`;

@@ -4,7 +4,7 @@
  * Source: Kubernetes 1.36 pkg/controller/podautoscaler/horizontal.go.
  * Read next: metrics.ts (one metric), replicas.ts (the arithmetic).
  */
-import type { Note } from '#actors/plan.ts';
+import type { PlannedEvent } from '#actors/plan.ts';
 import { formatTime, withCondition } from '#src/api/object.ts';
 import type {
   HorizontalPodAutoscaler,
@@ -15,40 +15,46 @@ import type {
   HPAScalingRules,
 } from '#src/api/objects/autoscaling-v2.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { judge, type Judged, type Reading, type Refused, type Scale } from './metrics.ts';
+import {
+  type EvaluatedMetric,
+  evaluateMetric,
+  type FailedMetric,
+  type MetricReading,
+  type TargetReplicaCounts,
+} from './metrics.ts';
 
-export const NO_MEMORY: Memory = { recommendations: [], changes: [] };
+export const EMPTY_SCALING_HISTORY: ScalingHistory = { recommendations: [], changes: [] };
 
-export interface TargetScale extends Scale {
+export interface TargetScale extends TargetReplicaCounts {
   /** The label selector for the target's Pods, as text; '' if the target has none. */
   selector: string;
 }
 
-export interface AutoscalerFacts {
+export interface AutoscalerInput {
   autoscaler: HorizontalPodAutoscaler;
   /** The scale of the target, or the error that keeps it from being read. */
   scale: TargetScale | { error: string };
   /** The Pods that the scale target selects. */
   pods: readonly Pod[];
   /** A reading for each metric of the spec. */
-  readings: readonly Reading[];
+  readings: readonly MetricReading[];
   /** `namespace/name` of every autoscaler that selects these Pods, if more than one does. */
   rivals: readonly string[];
-  memory: Memory;
+  memory: ScalingHistory;
   nowMs: number;
 }
 
-export interface Decision {
+export interface ScalingDecision {
   /** The change of the target's scale; undefined if there is none. */
   rescale: { from: number; to: number; reason: string } | undefined;
   status: HorizontalPodAutoscalerStatus;
-  notes: readonly Note[];
-  memory: Memory;
+  notes: readonly PlannedEvent[];
+  memory: ScalingHistory;
 }
 
 type Conditions = readonly HorizontalPodAutoscalerCondition[];
 
-const warning = (reason: string, message: string): Note => ({ type: 'Warning', reason, message });
+const warning = (reason: string, message: string): PlannedEvent => ({ type: 'Warning', reason, message });
 
 function set(
   conditions: Conditions,
@@ -58,7 +64,7 @@ function set(
   return withCondition(conditions, { type, status, reason, message }, formatTime(nowMs));
 }
 
-export function decide(facts: AutoscalerFacts): Decision {
+export function decideScaling(facts: AutoscalerInput): ScalingDecision {
   const { autoscaler, scale, nowMs } = facts;
   const { spec, status } = autoscaler;
   const before: HorizontalPodAutoscalerStatus = { ...status, desiredReplicas: status?.desiredReplicas ?? 0 };
@@ -72,12 +78,12 @@ export function decide(facts: AutoscalerFacts): Decision {
   const message = "the HPA controller was able to get the target's current scale";
   const able = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededGetScale', message]);
   const { replicas: current } = scale;
-  const memory: Memory =
+  const memory: ScalingHistory =
     facts.memory.recommendations.length > 0
       ? facts.memory
       : { ...facts.memory, recommendations: [{ atMs: nowMs, replicas: current }] };
   const { minReplicas: min = 1, maxReplicas: max = 1 } = spec ?? {};
-  const plain = (to: number, reason: string): Decision => ({
+  const plain = (to: number, reason: string): ScalingDecision => ({
     rescale: to === current ? undefined : { from: current, to, reason },
     status: statusOf(before, { current, desired: to, metrics: undefined, conditions: able }),
     notes: [],
@@ -108,12 +114,12 @@ function statusOf(
 }
 
 function byMetrics(
-  facts: AutoscalerFacts & { scale: TargetScale },
+  facts: AutoscalerInput & { scale: TargetScale },
   { before, able, min, max }: { before: HorizontalPodAutoscalerStatus; able: Conditions; min: number; max: number },
-): Decision {
+): ScalingDecision {
   const { autoscaler, scale, memory, nowMs } = facts;
   const { replicas: current } = scale;
-  const found = selectorTrouble(facts) ?? proposalOf(facts);
+  const found = checkSelector(facts) ?? proposalOf(facts);
   const noted = found.refusals.map(({ reason, message }) => warning(reason, message));
   const summary = found.summary === undefined ? [] : [warning('FailedComputeMetricsReplicas', found.summary)];
   if (found.best === undefined) {
@@ -128,7 +134,7 @@ function byMetrics(
   }
   const { replicas: wanted, name } = found.best;
   const valid = `the HPA was able to successfully calculate a replica count from ${name}`;
-  const bounds = limited({ wanted, current, min, max, behavior: autoscaler.spec?.behavior, memory, nowMs });
+  const bounds = limitScalingRate({ wanted, current, min, max, behavior: autoscaler.spec?.behavior, memory, nowMs });
   const conditions = [
     ['ScalingActive', 'True', 'ValidMetricFound', valid],
     ['AbleToScale', 'True', bounds.able.reason, bounds.able.message],
@@ -152,16 +158,16 @@ function byMetrics(
 const limitedStatus = ({ held }: Verdict): 'True' | 'False' => (held ? 'True' : 'False');
 
 interface Found {
-  best?: Judged;
+  best?: EvaluatedMetric;
   statuses: MetricStatus[];
-  refusals: Refused[];
+  refusals: FailedMetric[];
   /** The reason why no replica count could be computed. */
   summary?: string;
   /** The status condition, if its text differs from the Event's. */
   condition?: { reason: string; message: string };
 }
 
-function selectorTrouble({ scale, rivals }: AutoscalerFacts & { scale: TargetScale }): Found | undefined {
+function checkSelector({ scale, rivals }: AutoscalerInput & { scale: TargetScale }): Found | undefined {
   const trouble = (reason: string, message: string): Found => {
     const refusals = [{ reason, message, summary: message }];
     return { statuses: [], refusals, summary: message, condition: { reason, message } };
@@ -177,15 +183,15 @@ function selectorTrouble({ scale, rivals }: AutoscalerFacts & { scale: TargetSca
 }
 
 /** Returns the largest replica count that any metric proposes. If one metric fails, the others may not scale down. */
-function proposalOf({ autoscaler, readings, ...facts }: AutoscalerFacts & { scale: TargetScale }): Found {
+function proposalOf({ autoscaler, readings, ...facts }: AutoscalerInput & { scale: TargetScale }): Found {
   const specs = autoscaler.spec?.metrics ?? [];
   const judged = specs.map((metric, i) =>
-    judge(metric, { ...facts, autoscaler, reading: readings[i] ?? { error: 'it was not asked for' } }),
+    evaluateMetric(metric, { ...facts, autoscaler, reading: readings[i] ?? { error: 'it was not asked for' } }),
   );
-  const good = judged.filter((one): one is Judged => 'status' in one);
-  const refusals = judged.filter((one): one is Refused => 'summary' in one);
+  const good = judged.filter((one): one is EvaluatedMetric => 'status' in one);
+  const refusals = judged.filter((one): one is FailedMetric => 'summary' in one);
   const [first] = refusals;
-  const best = good.reduce<Judged | undefined>(
+  const best = good.reduce<EvaluatedMetric | undefined>(
     (top, one) => (top && top.replicas >= one.replicas ? top : one),
     undefined,
   );
@@ -197,11 +203,11 @@ function proposalOf({ autoscaler, readings, ...facts }: AutoscalerFacts & { scal
 }
 
 /** Completes the decision after the write of the scale succeeded, or failed with `error`. */
-export function concluded(
-  { rescale, ...decision }: Decision,
+export function completeScalingDecision(
+  { rescale, ...decision }: ScalingDecision,
   nowMs: number,
   error?: string,
-): Omit<Decision, 'rescale'> {
+): Omit<ScalingDecision, 'rescale'> {
   if (rescale === undefined) return decision;
   const { from, to, reason } = rescale;
   const { status, notes, memory } = decision;
@@ -214,11 +220,15 @@ export function concluded(
   }
   const message = `the HPA controller was able to update the target scale to ${to}`;
   const updated = set(conditions, nowMs, ['AbleToScale', 'True', 'SucceededRescale', message]);
-  const note: Note = { type: 'Normal', reason: 'SuccessfulRescale', message: `New size: ${to}; reason: ${reason}` };
+  const note: PlannedEvent = {
+    type: 'Normal',
+    reason: 'SuccessfulRescale',
+    message: `New size: ${to}; reason: ${reason}`,
+  };
   return {
     status: { ...status, lastScaleTime: formatTime(nowMs), conditions: [...updated] },
     notes: [...notes, note],
-    memory: remembered(memory, to - from, nowMs),
+    memory: recordScaleChange(memory, to - from, nowMs),
   };
 }
 
@@ -228,7 +238,7 @@ const DOWNSCALE_WINDOW_SECONDS = 300;
 const SCALE_UP = { factor: 2, minimum: 4 };
 
 /** The recent recommendations and scale changes of an autoscaler. A new leader starts without this history. */
-export interface Memory {
+export interface ScalingHistory {
   readonly recommendations: readonly { atMs: number; replicas: number }[];
   /** Recent rescales. `by` is the change in replicas, positive when scaling up. */
   readonly changes: readonly { atMs: number; by: number }[];
@@ -247,7 +257,7 @@ interface Limited {
   able: Verdict;
   /** The content of the ScalingLimited condition. */
   limited: Verdict;
-  memory: Memory;
+  memory: ScalingHistory;
 }
 
 interface Wanted {
@@ -256,7 +266,7 @@ interface Wanted {
   min: number;
   max: number;
   behavior: HorizontalPodAutoscalerBehavior | undefined;
-  memory: Memory;
+  memory: ScalingHistory;
   nowMs: number;
 }
 
@@ -292,7 +302,7 @@ const TOO_FEW = held('TooFewReplicas', 'the desired replica count is less than t
  * each period, and the spec's minimum and maximum last. Pure.
  * Source: Kubernetes 1.36 pkg/controller/podautoscaler/horizontal.go.
  */
-export function limited(asked: Wanted): Limited {
+export function limitScalingRate(asked: Wanted): Limited {
   const { wanted, nowMs, behavior, memory, current } = asked;
   const windows = {
     up: behavior?.scaleUp?.stabilizationWindowSeconds ?? 0,
@@ -359,7 +369,7 @@ function reachable({ current, memory, nowMs }: Wanted, rules: HPAScalingRules | 
 }
 
 /** Adds a scale change to the history. Changes older than an hour are dropped, since no policy's period is longer. */
-export function remembered(memory: Memory, by: number, nowMs: number): Memory {
+export function recordScaleChange(memory: ScalingHistory, by: number, nowMs: number): ScalingHistory {
   const changes = memory.changes.filter(({ atMs }) => atMs > nowMs - 3_600_000);
   return { ...memory, changes: [...changes, { atMs: nowMs, by }] };
 }

@@ -22,13 +22,13 @@ export interface PodReading {
 /** Metric readings, keyed by Pod name. */
 export type PodReadings = ReadonlyMap<string, PodReading>;
 
-export interface Tolerance {
+export interface ScalingTolerance {
   /** The tolerance as a fraction of the target: 0.1 means 10%. */
   up: number;
   down: number;
 }
 
-export interface Proposal {
+export interface ReplicaProposal {
   replicas: number;
   /** The average metric value per Pod. */
   average: number;
@@ -37,9 +37,9 @@ export interface Proposal {
 }
 
 /** Thrown when no replica count can be computed. The message is the same as in Kubernetes. */
-export class Unmeasured extends Error {}
+export class MetricUnavailableError extends Error {}
 
-interface Asked {
+interface ReplicaCalculatorInput {
   pods: readonly Pod[];
   readings: PodReadings;
   /** `cpu` or `memory`; undefined for a custom per-Pod metric. */
@@ -47,7 +47,7 @@ interface Asked {
   replicas: number;
   /** The ratio of the replicas in all clusters to those that are measured here. */
   everywhere: number;
-  tolerance: Tolerance;
+  tolerance: ScalingTolerance;
   nowMs: number;
 }
 
@@ -56,10 +56,13 @@ const ROUNDING = 1e-9;
 const inAll = (count: number, everywhere: number): number =>
   everywhere === 1 ? Math.ceil(count) : Math.ceil(count * everywhere - ROUNDING);
 
-const isWithin = (ratio: number, { up, down }: Tolerance): boolean => 1 - down <= ratio && ratio <= 1 + up;
+const isWithin = (ratio: number, { up, down }: ScalingTolerance): boolean => 1 - down <= ratio && ratio <= 1 + up;
 
-/** Computes the replica count for a target utilization, in percent of the requests. Faults: `Unmeasured`. */
-export function byUtilization(asked: Asked & { resource: string; container?: string }, target: number): Proposal {
+/** Computes the replica count for a target utilization, in percent of the requests. Faults: `MetricUnavailableError`. */
+export function replicasForUtilization(
+  asked: ReplicaCalculatorInput & { resource: string; container?: string },
+  target: number,
+): ReplicaProposal {
   const { pods, resource, container } = asked;
   const groups = groupPods(asked);
   const requests = new Map(pods.map((pod) => [pod.metadata.name ?? '', requestOf(pod, resource, container)]));
@@ -67,7 +70,7 @@ export function byUtilization(asked: Asked & { resource: string; container?: str
     const known = [...values].filter(([name]) => requests.has(name));
     const used = sum(known.map(([, value]) => value));
     const requested = sum(known.map(([name]) => requests.get(name) ?? 0));
-    if (requested === 0) throw new Unmeasured('no metrics returned matched known pods');
+    if (requested === 0) throw new MetricUnavailableError('no metrics returned matched known pods');
     const utilization = Math.floor((used * 100) / requested);
     return { ratio: utilization / target, average: Math.floor(used / known.length), utilization };
   };
@@ -76,8 +79,8 @@ export function byUtilization(asked: Asked & { resource: string; container?: str
   return propose(asked, groups, { measure, missing: full });
 }
 
-/** Computes the replica count for a target average value per Pod. Faults: `Unmeasured`. */
-export function byAverage(asked: Asked, target: number): Proposal {
+/** Computes the replica count for a target average value per Pod. Faults: `MetricUnavailableError`. */
+export function replicasForPodAverage(asked: ReplicaCalculatorInput, target: number): ReplicaProposal {
   const measure = (values: ReadonlyMap<string, number>): Measured => {
     const average = Math.floor(sum([...values.values()]) / values.size);
     return { ratio: average / target, average };
@@ -87,13 +90,16 @@ export function byAverage(asked: Asked, target: number): Proposal {
 
 /**
  * Computes the replica count for a metric with one value for all Pods, which falls as Pods are added. Faults:
- * `Unmeasured`.
+ * `MetricUnavailableError`.
  */
-export function byTotal({ pods, replicas, everywhere, tolerance }: Omit<Asked, 'readings'>, ratio: number): number {
+export function replicasForTotalValue(
+  { pods, replicas, everywhere, tolerance }: Omit<ReplicaCalculatorInput, 'readings'>,
+  ratio: number,
+): number {
   if (replicas === 0) return Math.min(REPLICAS_MAX, Math.ceil(ratio));
   if (isWithin(ratio, tolerance)) return replicas;
   if (pods.length === 0)
-    throw new Unmeasured(
+    throw new MetricUnavailableError(
       'unable to calculate ready pods: no pods returned by selector while calculating replica count',
     );
   const ready = pods.filter(({ status }) => status?.phase === 'Running' && readyOf(status)?.status === 'True').length;
@@ -104,11 +110,11 @@ export function byTotal({ pods, replicas, everywhere, tolerance }: Omit<Asked, '
  * Computes the replica count for a metric whose value is divided among the Pods, so that each Pod's share meets the
  * target.
  */
-export function byShare(
+export function replicasForValuePerPod(
   total: number,
   target: number,
-  { replicas, tolerance }: Pick<Asked, 'replicas' | 'tolerance'>,
-): Proposal {
+  { replicas, tolerance }: Pick<ReplicaCalculatorInput, 'replicas' | 'tolerance'>,
+): ReplicaProposal {
   const ratio = total / (target * replicas);
   const wanted = isWithin(ratio, tolerance) ? replicas : Math.min(REPLICAS_MAX, Math.ceil(total / target));
   return { replicas: wanted, average: replicas === 0 ? 0 : Math.ceil(total / replicas) };
@@ -129,10 +135,10 @@ interface Groups {
 }
 
 function propose(
-  { replicas, everywhere, tolerance }: Asked,
+  { replicas, everywhere, tolerance }: ReplicaCalculatorInput,
   { measured, ready, unready, missing }: Groups,
   how: { measure: (values: ReadonlyMap<string, number>) => Measured; missing: (name: string) => number },
-): Proposal {
+): ReplicaProposal {
   const { ratio, ...seen } = how.measure(measured);
   const growsUnready = unready.length > 0 && ratio > 1;
   if (!growsUnready && missing.length === 0)
@@ -149,8 +155,9 @@ function propose(
   return { ...seen, replicas: isAgainst ? replicas : wanted };
 }
 
-function groupPods({ pods, readings, resource, nowMs }: Asked): Groups {
-  if (pods.length === 0) throw new Unmeasured('no pods returned by selector while calculating replica count');
+function groupPods({ pods, readings, resource, nowMs }: ReplicaCalculatorInput): Groups {
+  if (pods.length === 0)
+    throw new MetricUnavailableError('no pods returned by selector while calculating replica count');
   const groups: Groups = { measured: new Map(), ready: 0, unready: [], missing: [] };
   for (const pod of pods) {
     const { name = '', deletionTimestamp } = pod.metadata;
@@ -165,7 +172,7 @@ function groupPods({ pods, readings, resource, nowMs }: Asked): Groups {
     }
   }
   if (groups.measured.size === 0)
-    throw new Unmeasured('did not receive metrics for targeted pods (pods might be unready)');
+    throw new MetricUnavailableError('did not receive metrics for targeted pods (pods might be unready)');
   return groups;
 }
 
@@ -191,12 +198,14 @@ function requestOf({ metadata, spec }: Pod, resource: string, only: string | und
   const containers = [...(spec?.containers ?? []), ...sidecars].filter(
     ({ name }) => only === undefined || name === only,
   );
-  if (containers.length === 0) throw new Unmeasured(`container ${only} not found in Pod ${metadata.name}`);
+  if (containers.length === 0) throw new MetricUnavailableError(`container ${only} not found in Pod ${metadata.name}`);
   return sum(
     containers.map(({ name, resources }) => {
       const request = resources?.requests?.[resource];
       if (request === undefined)
-        throw new Unmeasured(`missing request for ${resource} in container ${name} of Pod ${metadata.name}`);
+        throw new MetricUnavailableError(
+          `missing request for ${resource} in container ${name} of Pod ${metadata.name}`,
+        );
       return quantityMilliValue(parseQuantity(request));
     }),
   );

@@ -13,7 +13,7 @@
 import { assign, setup } from 'xstate';
 import { backoffMs, nextBackoffMs } from '#src/base/backoff.ts';
 import { mayRestart, type RestartPolicy, type RestartRule, type StopCause } from './outcome.ts';
-import { stepperOf, type MachineState, type Stepper } from './stepper.ts';
+import { createStepper, type MachineState, type PureStepper } from './stepper.ts';
 
 export interface ContainerContext {
   name: string;
@@ -52,12 +52,12 @@ export type ContainerIntent =
   | { kind: 'timer'; name: 'backoff'; delayMs: number };
 
 /** Kubernetes' CrashLoopBackOff: the first restart at once, then 10 s doubling to 5 min. */
-export const BACKOFF_FIRST_MS = 10_000;
-export const BACKOFF_MAX_MS = 300_000;
+export const CRASH_BACKOFF_FIRST_MS = 10_000;
+export const CRASH_BACKOFF_MAX_MS = 300_000;
 /** The running time after which earlier failures are forgotten. */
-export const BACKOFF_RESET_MS = 600_000;
+export const CRASH_BACKOFF_RESET_MS = 600_000;
 
-const BACKOFF = { firstMs: BACKOFF_FIRST_MS, maxMs: BACKOFF_MAX_MS };
+const BACKOFF = { firstMs: CRASH_BACKOFF_FIRST_MS, maxMs: CRASH_BACKOFF_MAX_MS };
 
 /**
  * Returns true for image pull failures, the only start failures with a growing back-off, which spares registries. Other
@@ -67,7 +67,7 @@ const BACKOFF = { firstMs: BACKOFF_FIRST_MS, maxMs: BACKOFF_MAX_MS };
 const isPull = (reason: string): boolean => reason === 'ErrImagePull' || reason === 'ImagePullBackOff';
 
 const ranLong = (context: ContainerContext, atMs: number): boolean =>
-  context.startedAtMs !== undefined && atMs - context.startedAtMs >= BACKOFF_RESET_MS;
+  context.startedAtMs !== undefined && atMs - context.startedAtMs >= CRASH_BACKOFF_RESET_MS;
 
 export const containerMachine = setup({
   types: { context: {} as ContainerContext, events: {} as ContainerEvent, input: {} as ContainerContext },
@@ -166,7 +166,7 @@ export const containerMachine = setup({
         params: ({ context }) => ({
           kind: 'timer',
           name: 'backoff',
-          delayMs: isPull(context.reason) ? context.backoffMs : BACKOFF_FIRST_MS,
+          delayMs: isPull(context.reason) ? context.backoffMs : CRASH_BACKOFF_FIRST_MS,
         }),
       },
       on: { 'TIMER.backoff': 'creating', CHANGED: 'creating', STOP: 'done' },
@@ -176,7 +176,8 @@ export const containerMachine = setup({
   },
 });
 
-export const containerStepper: Stepper<ContainerContext, ContainerEvent, ContainerIntent> = stepperOf(containerMachine);
+export const containerStepper: PureStepper<ContainerContext, ContainerEvent, ContainerIntent> =
+  createStepper(containerMachine);
 
 /** The state of a container's newest attempt in the runtime. */
 export type ContainerObservation =
@@ -188,7 +189,7 @@ export type ContainerObservation =
  * Derives a container's initial machine state from the runtime. The same code serves a new container and a restart of
  * the node.
  */
-export function deriveContainer(
+export function deriveContainerState(
   spec: Pick<ContainerContext, 'name' | 'restartPolicy' | 'rules' | 'stopCause'>,
   seen: ContainerObservation,
 ): MachineState<ContainerContext> {
@@ -211,7 +212,7 @@ export function deriveContainer(
   // The container was created but never started, so the same attempt is repeated.
   if (seen.state !== 'exited') return { value: 'waiting', context: known };
   if (!mayRestart(spec, seen.exitCode)) return { value: 'done', context: known };
-  const forget = seen.startedAtMs !== undefined && seen.finishedAtMs - seen.startedAtMs >= BACKOFF_RESET_MS;
+  const forget = seen.startedAtMs !== undefined && seen.finishedAtMs - seen.startedAtMs >= CRASH_BACKOFF_RESET_MS;
   return { value: 'backoff', context: forget ? { ...known, backoffMs: 0 } : known };
 }
 

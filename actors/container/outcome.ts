@@ -41,17 +41,17 @@ const CONSEQUENCES: Record<StopCause | 'exit', Consequences> = {
 export const isStopCause = (value: unknown): value is StopCause =>
   typeof value === 'string' && value !== 'exit' && Object.hasOwn(CONSEQUENCES, value);
 
-export interface EndedContainer {
+export interface ExitedContainer {
   restartPolicy: RestartPolicy;
   rules?: readonly RestartRule[] | undefined;
   stopCause?: StopCause | undefined;
 }
 
-export function mayRestart({ restartPolicy, rules = [], stopCause }: EndedContainer, exitCode: number): boolean {
+export function mayRestart({ restartPolicy, rules = [], stopCause }: ExitedContainer, exitCode: number): boolean {
   if (CONSEQUENCES[stopCause ?? 'exit'].restartsUnder.includes(restartPolicy)) return true;
   if (rules.some(({ operator, exitCodes }) => exitCodes.includes(exitCode) === (operator === 'In'))) return true;
   return restartPolicy === 'OnFailure' && exitCode !== 0;
 }
 
-export const isSuccess = (stopCause: StopCause | undefined, exitCode: number | undefined): boolean =>
+export const isSuccessfulExit = (stopCause: StopCause | undefined, exitCode: number | undefined): boolean =>
   exitCode === 0 && CONSEQUENCES[stopCause ?? 'exit'].canSucceed;

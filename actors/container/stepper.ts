@@ -5,8 +5,8 @@
  * Imports: xstate.
  */
 import type { AnyActorScope, AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
-import type { Intent } from '../plan.ts';
-import { unstartedScope } from '#actors/unstarted-scope.ts';
+import type { ActorIntent } from '../plan.ts';
+import { createUnstartedActorScope } from '#actors/unstarted-scope.ts';
 
 /** The state of a machine between two events, as plain data. */
 export interface MachineState<Context = unknown> {
@@ -14,14 +14,14 @@ export interface MachineState<Context = unknown> {
   context: Context;
 }
 
-export interface StepResult<Context, I extends Intent> {
+export interface StepResult<Context, I extends ActorIntent> {
   state: MachineState<Context>;
   intents: I[];
   /** True if a transition was taken, even one to the same state. */
   changed: boolean;
 }
 
-export interface Stepper<Context, Event extends { type: string }, I extends Intent> {
+export interface PureStepper<Context, Event extends { type: string }, I extends ActorIntent> {
   step(state: MachineState<Context>, event: Event): StepResult<Context, I>;
 }
 
@@ -29,12 +29,12 @@ export interface Stepper<Context, Event extends { type: string }, I extends Inte
  * Creates a stepper for a machine. The machine must have no nested states, and its only actions are `assign` and
  * `intent` (with the intent as `params`).
  */
-export function stepperOf<Context, Event extends { type: string }, I extends Intent>(
+export function createStepper<Context, Event extends { type: string }, I extends ActorIntent>(
   machine: AnyStateMachine,
-): Stepper<Context, Event, I> {
+): PureStepper<Context, Event, I> {
   let intents: I[] = [];
   const scope: AnyActorScope = {
-    ...unstartedScope(),
+    ...createUnstartedActorScope(),
     actionExecutor({ type, params }) {
       if (type === 'intent') intents.push(params as unknown as I);
     },

@@ -7,25 +7,25 @@
  * Read next: actors/machine.ts (the states that all machines share), actors/life.ts.
  */
 import type { AnyMachineSnapshot } from 'xstate';
-import type { AboutState, Life } from '#actors/life.ts';
-import { type Decision, type MachineStep, MachineStepper } from '#actors/machine-step.ts';
-import { type LifecycleEvent, planMachine, type WriteStatus } from '#actors/machine.ts';
-import type { Failure, Intent, Observation, Plan } from '#actors/plan.ts';
+import type { KindLifecycle, StateDescription } from '#actors/life.ts';
+import { type MachineDecision, type MachineStep, MachineStepper } from '#actors/machine-step.ts';
+import { type LifecycleEvent, planExecutorMachine, type WriteStatusIntent } from '#actors/machine.ts';
+import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { ActorMemory, type LookEvent } from './actor-memory.ts';
+import { ActorMemory, type ReconcileTrigger } from './actor-memory.ts';
 import { createExpectations, type Expectations, type InformerFor } from './expectations.ts';
-import { type Change, type Transition, Transitions } from './transitions.ts';
+import { type ActorTransition, TransitionHistory, type TriggeringChange } from './transitions.ts';
 import { createWorkQueue, type WorkQueue } from './work-queue.ts';
 
-export type { Transition } from './transitions.ts';
+export type { ActorTransition } from './transitions.ts';
 
 /** The time until the next reconcile after a write whose effect is not observed. */
-export const RECHECK_MS = 5_000;
+export const UNSEEN_WRITE_RECHECK_MS = 5_000;
 /**
  * Timers do not notice jumps of the wall clock, so a plan that waits for a point in time is recomputed at least this
  * often.
@@ -41,7 +41,7 @@ export const IMPOSSIBLE_TRANSITION =
   'impossible transition: a mistake of the program, or a status that was edited by hand';
 
 /** A live actor as `kontiki actors` prints it. */
-export interface ActorView extends Partial<Decision> {
+export interface ActorView extends Partial<MachineDecision> {
   kind: string;
   namespace: string;
   name: string;
@@ -51,7 +51,7 @@ export interface ActorView extends Partial<Decision> {
   lifecycleState?: string;
   /** A human-readable description of what the object is waiting for. */
   waitsFor: string;
-  transitions: Transition[];
+  transitions: ActorTransition[];
 }
 
 /** The context in which an intent is performed: the term that fences its writes, and the record of what it wrote. */
@@ -63,27 +63,27 @@ export interface ReconcileContext {
 }
 
 /** One kind of actor: how its objects are observed, and how intents are carried out. */
-export interface ActorKind<I extends Intent> {
+export interface ActorKind<I extends ActorIntent> {
   readonly kind: string;
-  readonly life: Life;
+  readonly life: KindLifecycle;
   /** The lifecycle of the object's parts, for observations that report parts. */
-  readonly partLife?: Life | undefined;
+  readonly partLife?: KindLifecycle | undefined;
   object(key: string): KubeObject | undefined;
   /**
    * Returns the observation for the kind's machine, or the plan if the kind has a state table; undefined if the object
    * is deleted. It must be synchronous and free of side effects, because `kontiki why` calls it too.
    */
-  observe(key: string, failure: Failure | undefined): Observation | Plan<I> | undefined;
+  observe(key: string, failure: IntentFailure | undefined): ActorObservation | ReconcilePlan<I> | undefined;
   /** Called with an observation that the host is about to act on; with undefined if the object is deleted. */
-  observed?(key: string, facts: Observation | undefined): void;
+  observed?(key: string, facts: ActorObservation | undefined): void;
   /** Carries out one intent. Throws if the API server rejects it. */
-  perform(intent: I | WriteStatus, key: string, reconcile: ReconcileContext): Promise<void>;
+  perform(intent: I | WriteStatusIntent, key: string, reconcile: ReconcileContext): Promise<void>;
 }
 
 export interface ActorHost {
   readonly kind: string;
   /** Reports a change that concerns this object; `change` is its human-readable description. */
-  changed(key: string, change?: Change): void;
+  changed(key: string, change?: TriggeringChange): void;
   /** Reports that the object was deleted. A new object of the same name starts a new lifecycle. */
   ended(key: string): void;
   start(term: number): void;
@@ -93,7 +93,7 @@ export interface ActorHost {
   /** The view of one object, settled or not; undefined when there is none. */
   view(key: string): ActorView | undefined;
   /** The lifecycle of this kind, used to draw its state chart. */
-  readonly life: Life;
+  readonly life: KindLifecycle;
   /**
    * Registers a handler for tests that stop a leader at a transition. The handler is called before the transition has
    * any effect.
@@ -111,15 +111,15 @@ interface Actor {
   /** The last state that an observation led to; '' when none is known. */
   observed: string;
   /** The guards and actions through which the machine reached the observed state. */
-  decision: Decision | undefined;
+  decision: MachineDecision | undefined;
   parts: ReadonlyMap<number, string>;
   /** The reason why the last intent was refused. */
   refusal: string | undefined;
   /** The change that triggered the current reconcile. */
-  change: Change | undefined;
+  change: TriggeringChange | undefined;
 }
 
-interface HostSetup<I extends Intent> {
+interface HostSetup<I extends ActorIntent> {
   kind: ActorKind<I>;
   clock: Clock;
   log: Log;
@@ -129,13 +129,13 @@ interface HostSetup<I extends Intent> {
   workers?: number;
 }
 
-export function createActorHost<I extends Intent>(setup: HostSetup<I>): ActorHost {
+export function createActorHost<I extends ActorIntent>(setup: HostSetup<I>): ActorHost {
   return new Host(setup);
 }
 
 const NO_PARTS: ReadonlyMap<number, string> = new Map();
 
-class Host<I extends Intent> implements ActorHost {
+class Host<I extends ActorIntent> implements ActorHost {
   readonly #kind: ActorKind<I>;
   readonly #stepper: MachineStepper<I>;
   readonly #clock: Clock;
@@ -144,9 +144,9 @@ class Host<I extends Intent> implements ActorHost {
   readonly #queue: WorkQueue;
   readonly #actors = new Map<string, Actor>();
   readonly #memories = new Map<string, ActorMemory>();
-  readonly #transitions = new Transitions();
+  readonly #transitions = new TransitionHistory();
   /** The change to each object since its last reconcile, kept for the transition history. */
-  readonly #changes = new Map<string, Change>();
+  readonly #changes = new Map<string, TriggeringChange>();
   #term = 0;
   #run = 0;
   #handler: TransitionHandler | undefined;
@@ -154,7 +154,7 @@ class Host<I extends Intent> implements ActorHost {
   constructor({ kind, clock, metrics, workers, informerFor, ...setup }: HostSetup<I>) {
     const log = setup.log.scope(`actor-${kind.kind}`);
     this.#kind = kind;
-    this.#stepper = new MachineStepper(kind.life.machine ?? planMachine);
+    this.#stepper = new MachineStepper(kind.life.machine ?? planExecutorMachine);
     this.#clock = clock;
     this.#log = log;
     this.#informerFor = informerFor;
@@ -167,11 +167,11 @@ class Host<I extends Intent> implements ActorHost {
     return this.#kind.kind;
   }
 
-  get life(): Life {
+  get life(): KindLifecycle {
     return this.#kind.life;
   }
 
-  changed(key: string, change?: Change): void {
+  changed(key: string, change?: TriggeringChange): void {
     if (this.#term === 0) return;
     if (change !== undefined) this.#changes.set(key, change);
     this.#queue.add(key);
@@ -227,7 +227,7 @@ class Host<I extends Intent> implements ActorHost {
   }
 
   /** Computes the state that the machine would enter for an object that has no live actor. */
-  #preview(facts: Observation): Pick<Actor, 'state' | 'decision' | 'refusal'> {
+  #preview(facts: ActorObservation): Pick<Actor, 'state' | 'decision' | 'refusal'> {
     const { snapshot, guards, actions } = this.#stepper.step(this.#stepper.initial, { type: 'OBSERVED', facts });
     return { state: stateOf(snapshot, facts), decision: { guards, actions }, refusal: undefined };
   }
@@ -246,7 +246,7 @@ class Host<I extends Intent> implements ActorHost {
     memory.cancel('due', 'recheck');
     if (facts === undefined) {
       this.#wake(key, memory.snapshot.value === 'backingOff' ? 'backingOff' : 'catchingUp', event);
-      memory.arm('recheck', RECHECK_MS);
+      memory.arm('recheck', UNSEEN_WRITE_RECHECK_MS);
       // An informer that relists reports its changes before it updates its revision, so no later change would wake the
       // actor.
       void memory.expectations.listed()?.then(() => this.changed(key));
@@ -277,7 +277,7 @@ class Host<I extends Intent> implements ActorHost {
       this.#enter(key, actor, stateOf(step.snapshot, facts), event);
     }
     // Every write comes back as a change. If one does not (it changed nothing), reconcile again rather than wait forever.
-    memory.arm('recheck', RECHECK_MS);
+    memory.arm('recheck', UNSEEN_WRITE_RECHECK_MS);
   }
 
   /** Sends an event to the actor's machine, and starts the timers that the step requests. */
@@ -294,7 +294,7 @@ class Host<I extends Intent> implements ActorHost {
   }
 
   /** Logs a state that cannot follow the previous one, and continues from the observed state. */
-  #follow(key: string, actor: Actor, { parts }: Observation, event: LookEvent): void {
+  #follow(key: string, actor: Actor, { parts }: ActorObservation, event: ReconcileTrigger): void {
     const { life, partLife } = this.#kind;
     const report = (transition: { part?: number; from: string; to: string }): void => {
       const cause = this.#transitions.of(key).at(-1)?.cause;
@@ -314,7 +314,7 @@ class Host<I extends Intent> implements ActorHost {
     actor.parts = parts;
   }
 
-  #failed(key: string, with_: { actor: Actor; memory: ActorMemory; intent: Intent; error: unknown }): void {
+  #failed(key: string, with_: { actor: Actor; memory: ActorMemory; intent: ActorIntent; error: unknown }): void {
     const { actor, memory, intent, error } = with_;
     if (isFenced(error)) {
       this.#log.info('the term has ended; leaving the duties', { term: this.#term });
@@ -346,7 +346,7 @@ class Host<I extends Intent> implements ActorHost {
   }
 
   /** Moves the object's actor into a state, and records the change since its last reconcile as the cause. */
-  #wake(key: string, state: string, event: LookEvent): Actor {
+  #wake(key: string, state: string, event: ReconcileTrigger): Actor {
     const actor = this.#actors.get(key) ?? this.#activate(key, state);
     actor.change = this.#changes.get(key);
     this.#changes.delete(key);
@@ -369,7 +369,7 @@ class Host<I extends Intent> implements ActorHost {
     return actor;
   }
 
-  #enter(key: string, actor: Actor, to: string, event: LookEvent | 'INTENT.FAILED'): void {
+  #enter(key: string, actor: Actor, to: string, event: ReconcileTrigger | 'INTENT.FAILED'): void {
     const from = actor.state;
     actor.state = to;
     if (to !== from) this.#handler?.({ kind: this.kind, key, from, to });
@@ -404,18 +404,18 @@ class Host<I extends Intent> implements ActorHost {
  * Returns the displayed state. Only the generic machine that executes plans stays in `observing`, and then the plan
  * names the state.
  */
-function stateOf({ value }: AnyMachineSnapshot, facts: Observation): string {
-  return value === 'observing' ? (facts as Plan<Intent>).state : (value as string);
+function stateOf({ value }: AnyMachineSnapshot, facts: ActorObservation): string {
+  return value === 'observing' ? (facts as ReconcilePlan<ActorIntent>).state : (value as string);
 }
 
-function waitsForOf(about: AboutState | undefined, state: string, facts: Observation): string {
+function waitsForOf(about: StateDescription | undefined, state: string, facts: ActorObservation): string {
   if (state === 'catchingUp') return 'its own writes to be seen';
   if (state === 'backingOff') return 'the next attempt';
   const { waitsFor = 'a change' } = about ?? {};
   return typeof waitsFor === 'string' ? waitsFor : waitsFor(facts as never);
 }
 
-function withFormerNames(transition: Transition, states: Life['states']): Transition {
+function withFormerNames(transition: ActorTransition, states: KindLifecycle['states']): ActorTransition {
   const from = states.get(transition.from)?.formerName;
   const to = states.get(transition.to)?.formerName;
   return {

@@ -3,7 +3,7 @@
  * not seen yet, and its timers.
  */
 import type { AnyMachineSnapshot } from 'xstate';
-import type { Attempts } from '#actors/machine.ts';
+import type { IntentRetryState } from '#actors/machine.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Expectations } from './expectations.ts';
 
@@ -11,7 +11,7 @@ import type { Expectations } from './expectations.ts';
 type TimerName = 'retry' | 'due' | 'recheck';
 
 /** The event that triggers a reconcile. All changes and timers since the last reconcile are merged into one event. */
-export type LookEvent = 'OBSERVED' | 'TIMER.retry' | 'TIMER.due';
+export type ReconcileTrigger = 'OBSERVED' | 'TIMER.retry' | 'TIMER.due';
 
 export class ActorMemory {
   readonly expectations: Expectations;
@@ -29,8 +29,8 @@ export class ActorMemory {
     this.#wake = setup.wake;
   }
 
-  get attempts(): Attempts {
-    return this.snapshot.context as Attempts;
+  get attempts(): IntentRetryState {
+    return this.snapshot.context as IntentRetryState;
   }
 
   get hasTimers(): boolean {
@@ -60,7 +60,7 @@ export class ActorMemory {
     this.cancel('retry', 'due', 'recheck');
   }
 
-  takeEvent(): LookEvent {
+  takeEvent(): ReconcileTrigger {
     const event = this.#fired.has('retry') ? 'TIMER.retry' : this.#fired.has('due') ? 'TIMER.due' : 'OBSERVED';
     this.#fired.clear();
     return event;

@@ -2,7 +2,7 @@
  * Helpers with which a controller carries out its plan and writes an object's status. For an object that a federation
  * propagates, the status is written to an annotation.
  */
-import type { Note } from '#actors/plan.ts';
+import type { PlannedEvent } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { isAsHere } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
@@ -14,7 +14,7 @@ import type { ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
 
 /** Builds the status write for an object that `asHere` has returned. */
-export function statusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
+export function buildStatusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
   if (!isAsHere(object)) {
     return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };
   }
@@ -30,7 +30,7 @@ export function statusWrite(resource: ResourceRef, object: KubeObject, status: o
 }
 
 /** The context passed to each function that performs an intent. */
-export interface Act<T> {
+export interface IntentContext<T> {
   readonly context: ControllerContext;
   readonly object: T;
   /** The number of failed attempts since the last success. */
@@ -41,13 +41,13 @@ export interface Act<T> {
    */
   write: (writes: readonly Write[]) => Promise<KubeObject[]>;
   /** Records an Event for the object. */
-  note: (note: Note) => void;
+  note: (note: PlannedEvent) => void;
   /** Reconciles the object again at once. It is for steps that change nothing that would wake the actor. */
   lookAgain: () => void;
 }
 
 /** The kind that a controller manages, and the component name that Kubernetes uses as the source of its Events. */
-export interface Identity {
+export interface ControllerIdentity {
   readonly apiVersion: string;
   readonly kind: string;
   readonly component: string;
@@ -56,13 +56,13 @@ export interface Identity {
 /**
  * Creates the context for carrying out a controller's plan: writes under the leader's term, and Events for the object.
  */
-export function actOf<T extends KubeObject>(with_: {
-  identity: Identity;
+export function createIntentContext<T extends KubeObject>(with_: {
+  identity: ControllerIdentity;
   context: ControllerContext;
   object: T;
   reconcile: ReconcileContext;
   lookAgain: () => void;
-}): Act<T> {
+}): IntentContext<T> {
   const { identity, context, object, reconcile, lookAgain } = with_;
   return {
     context,
@@ -70,7 +70,7 @@ export function actOf<T extends KubeObject>(with_: {
     object,
     failures: reconcile.failures,
     write: (writes) => writeAll(context, reconcile, writes),
-    note: (note) => recordNote(context, identity, object, note),
+    note: (note) => recordControllerEvent(context, identity, object, note),
   };
 }
 
@@ -103,11 +103,11 @@ function isTooLate(write: Write, { namespaces }: Informers): boolean {
   return namespaces.get(undefined, write.namespace)?.metadata.deletionTimestamp !== undefined;
 }
 
-export function recordNote(
+export function recordControllerEvent(
   context: ControllerContext,
-  { apiVersion, kind, component }: Identity,
+  { apiVersion, kind, component }: ControllerIdentity,
   object: KubeObject,
-  note: Note,
+  note: PlannedEvent,
 ): void {
   context.recorder(component).record({ ...object, apiVersion, kind }, note);
 }

@@ -9,8 +9,8 @@ import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts
 import { byService } from '#src/client/indices.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
-import { SERVICE } from './informers.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
+import { SERVICE_INDEX } from './informers.ts';
 
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 /**
@@ -23,10 +23,10 @@ const PRIORITIES = { core: 18_000, own: 17_000, custom: 1_000 };
 const VERSION_PRIORITY = { own: 15, custom: 100 };
 
 /** The recheck interval for an aggregated API server that responded. The next constant is for one that did not. */
-export const RECHECK_MS = 30_000;
-export const RETRY_MS = 5_000;
+export const API_SERVICE_RECHECK_MS = 30_000;
+export const API_SERVICE_RETRY_MS = 5_000;
 
-export interface ApiService extends KubeObject {
+export interface ApiServiceObject extends KubeObject {
   spec?: {
     group?: string;
     version?: string;
@@ -41,9 +41,9 @@ interface Condition extends ConditionLike {
   message?: string;
 }
 
-export function keepApiServices(context: ControllerContext): ControlLoop {
+export function createApiServiceController(context: ControllerContext): ControlLoop {
   const { client, clock, informers } = context;
-  const services = informers.whole<ApiService>(API_SERVICES);
+  const services = informers.whole<ApiServiceObject>(API_SERVICES);
 
   let kinds: readonly Kind[] = [];
   let served = new Map<string, { group: string; version: string; isCustom: boolean }>();
@@ -76,15 +76,18 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
     }
   };
 
-  const judge = async (service: ApiService, term: number): Promise<void> => {
-    const condition = placeOf(service) ?? (await answerOf(service));
+  const judge = async (service: ApiServiceObject, term: number): Promise<void> => {
+    const condition = checkServiceEndpoints(service) ?? (await answerOf(service));
     // The server may come up or go down without a change to any object.
-    loop.lookAfter(service.metadata?.name ?? '', condition.status === 'True' ? RECHECK_MS : RETRY_MS);
+    loop.lookAfter(
+      service.metadata?.name ?? '',
+      condition.status === 'True' ? API_SERVICE_RECHECK_MS : API_SERVICE_RETRY_MS,
+    );
     const before = findCondition(service.status?.conditions ?? [], 'Available') as Condition | undefined;
     const isSame = before?.status === condition.status && before.reason === condition.reason;
     if (isSame && before?.message === condition.message) return;
     const conditions = withCondition(service.status?.conditions, condition, formatTime(clock.wallMs()));
-    const updated: ApiService = { ...service, status: { ...service.status, conditions } };
+    const updated: ApiServiceObject = { ...service, status: { ...service.status, conditions } };
     await client.update(API_SERVICES, updated, { term, subresource: 'status' });
   };
 
@@ -92,7 +95,7 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
    * Returns a failure condition if the Service or its endpoints already show that the server is unreachable, before any
    * request is sent.
    */
-  const placeOf = ({ spec }: ApiService): Condition | undefined => {
+  const checkServiceEndpoints = ({ spec }: ApiServiceObject): Condition | undefined => {
     const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
     const where = `service/${name} in "${namespace}"`;
     const service = informers.services.get(namespace, name);
@@ -100,7 +103,7 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
     if (service.spec?.type === 'ExternalName') return undefined;
     const wanted = service.spec?.ports?.find((one) => one.port === port);
     if (wanted === undefined) return unavailable('ServicePortError', `${where} is not listening on port ${port}`);
-    const slices = informers.endpointSlices.byIndex(SERVICE, `${namespace}/${name}`);
+    const slices = informers.endpointSlices.byIndex(SERVICE_INDEX, `${namespace}/${name}`);
     if (slices.length === 0) return unavailable('EndpointsNotFound', `cannot find endpoints for ${where}`);
     const portName = wanted.name ?? '';
     const isReady = slices.some(
@@ -112,14 +115,14 @@ export function keepApiServices(context: ControllerContext): ControlLoop {
     return unavailable('MissingEndpoints', `endpoints for ${where} have no addresses with port name "${portName}"`);
   };
 
-  const answerOf = async (service: ApiService): Promise<Condition> => {
+  const answerOf = async (service: ApiServiceObject): Promise<Condition> => {
     const problem = await context.checkApiService?.(service);
     if (problem !== undefined) return unavailable('FailedDiscoveryCheck', problem);
     return { type: 'Available', status: 'True', reason: 'Passed', message: 'all checks passed' };
   };
 
   const nameOf = ({ metadata }: KubeObject): string => metadata?.name ?? '';
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'api-services',
     keys: () => new Set([...wanted().keys(), ...services.list().map(nameOf)]),
     handle,

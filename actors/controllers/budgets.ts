@@ -20,8 +20,8 @@ import { hasEnded, isEnding } from '#src/api/pod-state.ts';
 import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
-import { keyedLoop, type ControlLoop } from './control-loop.ts';
-import { NAMESPACE } from './informers.ts';
+import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
+import { NAMESPACE_INDEX } from './informers.ts';
 import {
   DEPLOYMENTS,
   DISRUPTION_BUDGETS,
@@ -41,7 +41,7 @@ const OWNERS: Record<string, typeof DEPLOYMENTS> = {
 
 type Scaled = KubeObject & { spec?: { replicas?: number } };
 
-export function keepBudgets(context: ControllerContext): ControlLoop {
+export function createDisruptionController(context: ControllerContext): ControlLoop {
   const { client, clock, informers } = context;
   const budgets = informers.disruptionBudgets;
 
@@ -65,7 +65,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
     if (budget === undefined || budget.metadata.deletionTimestamp !== undefined) return;
     const matcher = matcherOf(budget);
     const pods = informers.pods
-      .byIndex(NAMESPACE, namespace)
+      .byIndex(NAMESPACE_INDEX, namespace)
       .filter((pod) => !hasEnded(pod) && matcher.matches(pod.metadata.labels));
     const others = isByScale(budget.spec ?? {}) ? pods.filter((pod) => scaleOf(pod) === undefined) : [];
     const custom = await customScales(client, namespace, others);
@@ -102,7 +102,7 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
 
   /** Records a warning for a Pod that matches several budgets. One Event is enough to identify them. */
   const warnOfOverlap = (budget: PodDisruptionBudget, pods: readonly Pod[]): void => {
-    for (const other of budgets.byIndex(NAMESPACE, budget.metadata.namespace ?? '')) {
+    for (const other of budgets.byIndex(NAMESPACE_INDEX, budget.metadata.namespace ?? '')) {
       if (other.metadata.uid === budget.metadata.uid) continue;
       const pod = pods.find(({ metadata }) => matcherOf(other).matches(metadata.labels));
       if (pod === undefined) continue;
@@ -113,14 +113,14 @@ export function keepBudgets(context: ControllerContext): ControlLoop {
     }
   };
 
-  const loop = keyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectKey), handle });
+  const loop = createKeyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectKey), handle });
   const lookIn = (namespace: string | undefined): void => {
-    for (const budget of budgets.byIndex(NAMESPACE, namespace ?? '')) loop.look(objectKey(budget));
+    for (const budget of budgets.byIndex(NAMESPACE_INDEX, namespace ?? '')) loop.look(objectKey(budget));
   };
   budgets.onChange((_type, budget) => loop.look(objectKey(budget)));
   informers.pods.onChange((type, pod, previous) => {
     if (type === 'MODIFIED' && previous !== undefined && countsTheSame(pod, previous)) return;
-    for (const budget of budgets.byIndex(NAMESPACE, pod.metadata.namespace ?? '')) {
+    for (const budget of budgets.byIndex(NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
       const matcher = matcherOf(budget);
       if ([pod, previous].some((one) => one !== undefined && matcher.matches(one.metadata.labels)))
         loop.look(objectKey(budget));

@@ -7,14 +7,14 @@ import type { ClusterRole, PolicyRule } from '#src/api/objects/access.ts';
 import { CLUSTER_ROLES } from '#src/api/resources.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
 const MANAGER = 'clusterrole-aggregation-controller';
 
 export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
   const { client, informers } = context;
   const roles = informers.whole<ClusterRole>(CLUSTER_ROLES);
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'clusterrole_aggregation',
     // A change of any role may concern the few aggregated ones, so all of these are checked.
     keys: () =>
@@ -22,7 +22,7 @@ export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
     async handle(name, term) {
       const role = roles.get(undefined, name);
       if (role?.aggregationRule === undefined || role.metadata?.deletionTimestamp !== undefined) return;
-      const rules = gathered(role, roles.list());
+      const rules = aggregateRules(role, roles.list());
       if (deepEqual(rules, role.rules ?? [])) return;
       await client.update(CLUSTER_ROLES, { ...role, rules }, { term, fieldManager: MANAGER });
     },
@@ -32,7 +32,7 @@ export function aggregateClusterRoles(context: ControllerContext): ControlLoop {
 }
 
 /** The aggregated rules, in the order of the roles' names, so that every leader writes the same. Equal rules appear once. */
-export function gathered(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
+export function aggregateRules(role: ClusterRole, roles: readonly ClusterRole[]): PolicyRule[] {
   const matchers = (role.aggregationRule?.clusterRoleSelectors ?? []).map(labelSelectorMatcher);
   const found: PolicyRule[] = [];
   const known = new Set<string>();

@@ -14,7 +14,7 @@ import type { Informers } from './informers.ts';
  * Signs a certificate request if the signer's rules allow it; returns undefined for an unknown signer. Input and output
  * are PEM. Faults: CERTIFICATE_INVALID.
  */
-export type SignRequest = (of: {
+export type SignCertificateRequest = (of: {
   signerName: string;
   requestPem: string;
   usages: readonly string[];
@@ -22,13 +22,18 @@ export type SignRequest = (of: {
 }) => Promise<string | undefined>;
 
 /** Calls a `method` of the csi.v1.Controller service of a driver on a node. Throws the driver's error. */
-export type CallDriver = (call: { node: string; driver: string; method: string; request: object }) => Promise<object>;
+export type CallCsiDriver = (call: {
+  node: string;
+  driver: string;
+  method: string;
+  request: object;
+}) => Promise<object>;
 
 /**
  * Sends a fully privileged request to an aggregated API server; `path` is relative to `/apis/GROUP/VERSION`. Returns
  * undefined if no server serves this group and version. Throws if there is no response.
  */
-export type AskApi = (call: {
+export type CallAggregatedApi = (call: {
   group: string;
   version: string;
   method: 'GET' | 'DELETE';
@@ -45,7 +50,7 @@ export interface ControllerContext {
   config: ControllerConfig;
   informers: Informers;
   /** Writes an object. Concurrent writes for many keys are batched into one Raft proposal. */
-  write: WriteInLots;
+  write: BatchedWriter;
   /** Returns the Event recorder of a component. It stops when the leader duties stop. */
   recorder(component: string): EventRecorder;
   /**
@@ -54,9 +59,9 @@ export interface ControllerContext {
    */
   checkApiService?: ((service: KubeObject) => Promise<string | undefined>) | undefined;
   /** Signs a certificate request. If it is absent or returns undefined, this cluster does not have the signer. */
-  signRequest?: SignRequest | undefined;
+  signRequest?: SignCertificateRequest | undefined;
   /** Calls the controller service of a CSI driver on a node that runs it. If absent, no driver is called. */
-  callDriver?: CallDriver | undefined;
+  callDriver?: CallCsiDriver | undefined;
   /**
    * Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. Absent if this cluster
    * has no replicated volumes.
@@ -67,7 +72,7 @@ export interface ControllerContext {
   /**
    * Calls an aggregated API server. If absent, that server's objects are not removed when their namespace is deleted.
    */
-  askApi?: AskApi | undefined;
+  askApi?: CallAggregatedApi | undefined;
   /** State machines, keyed by kind, that replace the built-in ones in experiments (actors/lifecycles.ts). */
   machines?: Readonly<Record<string, AnyStateMachine>> | undefined;
 }
@@ -94,7 +99,7 @@ export interface ControllerConfig {
   isHeard?: (node: string) => boolean | Promise<boolean>;
 }
 
-export const DEFAULT_CONFIG: ControllerConfig = {
+export const DEFAULT_CONTROLLER_CONFIG: ControllerConfig = {
   nodeMonitorGraceMs: 40_000,
   podEvictionMs: 300_000,
   endedPodsMax: 12_500,
@@ -106,10 +111,14 @@ export const DEFAULT_CONFIG: ControllerConfig = {
 };
 
 /** The settings for a cluster on one machine, where a node that is unresponsive for ten seconds counts as down. */
-export const LOCAL_CONFIG: ControllerConfig = { ...DEFAULT_CONFIG, nodeMonitorGraceMs: 10_000, podEvictionMs: 10_000 };
+export const LOCAL_CONTROLLER_CONFIG: ControllerConfig = {
+  ...DEFAULT_CONTROLLER_CONFIG,
+  nodeMonitorGraceMs: 10_000,
+  podEvictionMs: 10_000,
+};
 
 /**
  * Performs a write fenced by a leader term. Callers wait for the result, so a queue's worker count bounds the number of
  * pending writes.
  */
-export type WriteInLots = (term: number, write: Write) => Promise<KubeObject>;
+export type BatchedWriter = (term: number, write: Write) => Promise<KubeObject>;

@@ -38,7 +38,7 @@ export interface KeyedLoop extends ControlLoop {
   refresh(): void;
 }
 
-export interface KeyedLoopParts {
+export interface KeyedLoopOptions {
   /** The name of the loop's queue in logs and metrics. */
   name: string;
   /** The number of keys handled concurrently. Loops whose writes are batched use many workers. */
@@ -53,7 +53,7 @@ export interface KeyedLoopParts {
   outdated?: readonly StatusReason[];
 }
 
-export function keyedLoop(context: ControllerContext, parts: KeyedLoopParts): KeyedLoop {
+export function createKeyedLoop(context: ControllerContext, parts: KeyedLoopOptions): KeyedLoop {
   const { clock, log, metrics } = context;
   const { name, workers, keys, handle, outdated = ['Conflict', 'NotFound'] } = parts;
   const timers = new Map<string, Timer>();
@@ -108,7 +108,7 @@ export function keyedLoop(context: ControllerContext, parts: KeyedLoopParts): Ke
 }
 
 /** Creates a loop that runs a sweep periodically. The next sweep is scheduled when the previous one has finished. */
-export function everySweep(
+export function createSweepLoop(
   context: ControllerContext,
   name: string,
   sweep: (term: number) => Promise<void>,

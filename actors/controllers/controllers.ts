@@ -7,9 +7,9 @@
  * Read next: actor-host.ts (the lifecycle of an actor), informers.ts, garbage-collector.ts.
  */
 import { releaseJobPods } from '#actors/job/job-pods.ts';
-import type { Life } from '#actors/life.ts';
-import { releaseAttributesClasses } from '#actors/volume-claim/attributes-classes.ts';
-import { makeEphemeralClaims } from '#actors/volume-claim/ephemeral-claims.ts';
+import type { KindLifecycle } from '#actors/life.ts';
+import { createAttributesClassProtector } from '#actors/volume-claim/attributes-classes.ts';
+import { createEphemeralVolumeController } from '#actors/volume-claim/ephemeral-claims.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -19,50 +19,50 @@ import type { Client, Write } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ActorHost, ActorView, TransitionHandler } from './actor-host.ts';
-import { keepApiServices } from './api-services.ts';
+import { createApiServiceController } from './api-services.ts';
 import { aggregateClusterRoles } from './cluster-roles.ts';
-import { DEFAULT_CONFIG, type ControllerConfig, type ControllerContext } from './context.ts';
+import { DEFAULT_CONTROLLER_CONFIG, type ControllerConfig, type ControllerContext } from './context.ts';
 import type { ControlLoop } from './control-loop.ts';
-import { volumeAttachments } from './csi/volume-attachments.ts';
-import { cleanUpDefinitions } from './definitions.ts';
-import { autoscalers } from '#actors/autoscaler/autoscalers.ts';
-import { keepBudgets } from './budgets.ts';
+import { volumeAttachmentController } from './csi/volume-attachments.ts';
+import { createCrdCleanupController } from './definitions.ts';
+import { autoscalerController } from '#actors/autoscaler/autoscalers.ts';
+import { createDisruptionController } from './budgets.ts';
 import { reportAttachedVolumes } from './csi/attached-volumes.ts';
-import { keepBetaLabels } from '#actors/node/beta-labels.ts';
-import { deleteLeftEndpoints } from '#actors/service/left-endpoints.ts';
-import { keepAttachments } from './csi/attachments.ts';
-import { keepSnapshots } from './csi/snapshots.ts';
-import { cronJobs } from '#actors/cronjob/cron-jobs.ts';
-import { daemonSets } from '#actors/daemonset/daemon-sets.ts';
+import { createNodeBetaLabelController } from '#actors/node/beta-labels.ts';
+import { deleteLeftoverEndpoints } from '#actors/service/left-endpoints.ts';
+import { createAttachDetachController } from './csi/attachments.ts';
+import { createSnapshotController } from './csi/snapshots.ts';
+import { cronJobController } from '#actors/cronjob/cron-jobs.ts';
+import { daemonSetController } from '#actors/daemonset/daemon-sets.ts';
 import type { Controller } from './define-controller.ts';
-import { deployments } from '#actors/deployment/deployments.ts';
+import { deploymentController } from '#actors/deployment/deployments.ts';
 import { expireEvents } from './event-expiry.ts';
-import { flowSchemas } from './flow-schemas.ts';
+import { flowSchemaController } from './flow-schemas.ts';
 import { collectGarbage } from './garbage-collector.ts';
 import { createInformers } from './informers.ts';
-import { jobs } from '#actors/job/jobs.ts';
-import { giveAddresses } from '#actors/service/load-balancers.ts';
-import { mirroredEndpoints } from '#actors/mirrored-endpoints/mirrored-endpoints.ts';
-import { namespaces } from '#actors/namespace/namespaces.ts';
-import { nodes } from '#actors/node/nodes.ts';
-import { persistentVolumes } from '#actors/persistent-volume/persistent-volumes.ts';
-import { writeInLots } from './lots.ts';
+import { jobController } from '#actors/job/jobs.ts';
+import { createLoadBalancerController } from '#actors/service/load-balancers.ts';
+import { endpointsMirrorController } from '#actors/mirrored-endpoints/mirrored-endpoints.ts';
+import { namespaceController } from '#actors/namespace/namespaces.ts';
+import { nodeLifecycleController } from '#actors/node/nodes.ts';
+import { persistentVolumeController } from '#actors/persistent-volume/persistent-volumes.ts';
+import { createBatchedWriter } from './lots.ts';
 import { collectPods } from './pod-collector.ts';
-import { makeDeviceClaims, resourceClaims } from '#actors/resource-claim/resource-claims.ts';
-import { replicaSets, replicationControllers } from '#actors/replicaset/replica-sets.ts';
-import { services } from '#actors/service/services.ts';
-import { signingRequests } from '#actors/signing-request/signing-requests.ts';
-import { statefulSets } from '#actors/statefulset/stateful-sets.ts';
+import { createClaimTemplateController, resourceClaimController } from '#actors/resource-claim/resource-claims.ts';
+import { replicaSetController, replicationManager } from '#actors/replicaset/replica-sets.ts';
+import { serviceController } from '#actors/service/services.ts';
+import { signingRequestController } from '#actors/signing-request/signing-requests.ts';
+import { statefulSetController } from '#actors/statefulset/stateful-sets.ts';
 import { publishRootCa } from './root-ca.ts';
-import { keepServiceAccounts } from './service-accounts.ts';
-import { endStaleDisruptions } from './stale-disruptions.ts';
-import { createOnce } from './sure-creates.ts';
+import { ensureDefaultServiceAccounts } from './service-accounts.ts';
+import { resetStaleDisruptions } from './stale-disruptions.ts';
+import { withIdempotentCreates } from './sure-creates.ts';
 import { fillTokenSecrets } from './token-secrets.ts';
-import { volumeClaims } from '#actors/volume-claim/volume-claims.ts';
+import { volumeClaimController } from '#actors/volume-claim/volume-claims.ts';
 import { keyOf } from '#src/client/object-copy.ts';
 
-export { DEFAULT_CONFIG, LOCAL_CONFIG, type ControllerConfig } from './context.ts';
-export type { ActorView, Transition } from './actor-host.ts';
+export { DEFAULT_CONTROLLER_CONFIG, LOCAL_CONTROLLER_CONFIG, type ControllerConfig } from './context.ts';
+export type { ActorTransition, ActorView } from './actor-host.ts';
 
 /**
  * The delay before a new leader starts its controllers, so that client writes that waited for the election go first.
@@ -78,49 +78,49 @@ const REST_MS_MAX = 20;
 
 /** The controllers that follow individual objects (define-controller.ts), keyed by name. */
 const DEFINED: Readonly<Record<string, Controller>> = {
-  node: nodes,
-  deployment: deployments,
-  replicaset: replicaSets,
-  replicationcontroller: replicationControllers,
-  job: jobs,
-  cronjob: cronJobs,
-  statefulset: statefulSets,
-  daemonset: daemonSets,
-  service: services,
-  'mirrored-endpoints': mirroredEndpoints,
-  namespace: namespaces,
-  'volume-claim': volumeClaims,
-  'persistent-volume': persistentVolumes,
-  'flow-schema': flowSchemas,
-  'signing-request': signingRequests,
-  autoscaler: autoscalers,
-  'resource-claim': resourceClaims,
-  'volume-attachment': volumeAttachments,
+  node: nodeLifecycleController,
+  deployment: deploymentController,
+  replicaset: replicaSetController,
+  replicationcontroller: replicationManager,
+  job: jobController,
+  cronjob: cronJobController,
+  statefulset: statefulSetController,
+  daemonset: daemonSetController,
+  service: serviceController,
+  'mirrored-endpoints': endpointsMirrorController,
+  namespace: namespaceController,
+  'volume-claim': volumeClaimController,
+  'persistent-volume': persistentVolumeController,
+  'flow-schema': flowSchemaController,
+  'signing-request': signingRequestController,
+  autoscaler: autoscalerController,
+  'resource-claim': resourceClaimController,
+  'volume-attachment': volumeAttachmentController,
 };
 
 /** Control loops, which follow no single object (control-loop.ts). */
 const LOOPS: Readonly<Record<string, (context: ControllerContext) => ControlLoop>> = {
   'cluster-role': aggregateClusterRoles,
-  definition: cleanUpDefinitions,
-  'api-service': keepApiServices,
-  'disruption-budget': keepBudgets,
-  'stale-disruption': endStaleDisruptions,
+  definition: createCrdCleanupController,
+  'api-service': createApiServiceController,
+  'disruption-budget': createDisruptionController,
+  'stale-disruption': resetStaleDisruptions,
   'garbage-collector': collectGarbage,
-  'service-account': keepServiceAccounts,
+  'service-account': ensureDefaultServiceAccounts,
   'root-ca': publishRootCa,
   'event-expiry': expireEvents,
   'pod-collector': collectPods,
   'token-secret': fillTokenSecrets,
-  'load-balancer': giveAddresses,
+  'load-balancer': createLoadBalancerController,
   'job-pod': releaseJobPods,
-  'device-claim': makeDeviceClaims,
-  attachment: keepAttachments,
+  'device-claim': createClaimTemplateController,
+  attachment: createAttachDetachController,
   'attached-volume': reportAttachedVolumes,
-  'left-endpoints': deleteLeftEndpoints,
-  'beta-label': keepBetaLabels,
-  snapshot: keepSnapshots,
-  'ephemeral-claim': makeEphemeralClaims,
-  'attributes-class': releaseAttributesClasses,
+  'left-endpoints': deleteLeftoverEndpoints,
+  'beta-label': createNodeBetaLabelController,
+  snapshot: createSnapshotController,
+  'ephemeral-claim': createEphemeralVolumeController,
+  'attributes-class': createAttributesClassProtector,
 };
 
 export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...LOOPS });
@@ -174,7 +174,7 @@ export interface Controllers {
   /** The view of one object, settled or not; undefined when there is none, or no controller manages its kind. */
   viewActor(of: { kind: string; namespace: string; name: string }): ActorView | undefined;
   /** The lifecycle of each kind, for docs/reference/lifecycles.md. */
-  lives(): { kind: string; life: Life }[];
+  lives(): { kind: string; life: KindLifecycle }[];
   /** Changes settings in place, e.g. the root CA once it is known. Values apply from the next decision on. */
   configure(config: Partial<ControllerConfig>): void;
 }
@@ -188,12 +188,12 @@ export function createControllers(setup: ControllersSetup): Controllers {
     defined.flatMap(([, { reads }]) => reads),
   );
   const recorders = new Map<string, EventRecorder>();
-  const config = { ...DEFAULT_CONFIG, ...setup.config };
+  const config = { ...DEFAULT_CONTROLLER_CONFIG, ...setup.config };
   const writerOf = (writer: Client): ControllerContext['write'] =>
-    createOnce({
+    withIdempotentCreates({
       client: writer,
       random,
-      write: writeInLots({ client: writer, clock, onRefusal: setup.onRefusal }),
+      write: createBatchedWriter({ client: writer, clock, onRefusal: setup.onRefusal }),
       caughtUp: (resource) => informers.metadata(resource)?.caughtUp(),
     });
   const context: ControllerContext = {

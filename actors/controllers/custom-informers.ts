@@ -41,7 +41,7 @@ export function createCustomInformers(setup: {
   };
 
   definitions.onChange(() => {
-    const wanted = oncePerStorage(client.kinds().filter((kind) => kind.custom !== undefined));
+    const wanted = uniqueKindsByStorage(client.kinds().filter((kind) => kind.custom !== undefined));
     const names = new Map(wanted.map((kind) => [kind.storagePrefix, kind.apiVersion]));
     for (const [prefix, { kind, informer, ended }] of running) {
       if (names.get(prefix) === kind.apiVersion) continue;
@@ -67,7 +67,7 @@ export function createCustomInformers(setup: {
 }
 
 /** Returns one kind for each storage prefix, in the preferred version. */
-export function oncePerStorage(kinds: readonly Kind[]): Kind[] {
+export function uniqueKindsByStorage(kinds: readonly Kind[]): Kind[] {
   const found = new Map<string, Kind>();
   for (const kind of kinds) if (!found.has(kind.storagePrefix)) found.set(kind.storagePrefix, kind);
   return [...found.values()];

@@ -5,50 +5,56 @@
  * Read next: actors/machine.ts (a kind with a machine), actors/plan.ts (a kind with a plan), docs/CONTRIBUTING.md.
  */
 import type { AnyStateMachine } from 'xstate';
-import { lifeOf, type StateTable } from '#actors/life.ts';
-import type { WriteStatus } from '#actors/machine.ts';
-import type { Intent, Note, Observation, Plan, WatchedNow } from '#actors/plan.ts';
+import { buildLifecycle, type StateTable } from '#actors/life.ts';
+import type { WriteStatusIntent } from '#actors/machine.ts';
+import type { ActorIntent, ActorObservation, ClockedPlanContext, PlannedEvent, ReconcilePlan } from '#actors/plan.ts';
 import { asHere } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { watchClock } from '#src/base/stored-time.ts';
 import { type ActorHost, type ActorKind, createActorHost } from './actor-host.ts';
-import { type Act, actOf, type Identity, recordNote, statusWrite } from './acts.ts';
+import {
+  buildStatusWrite,
+  type ControllerIdentity,
+  createIntentContext,
+  type IntentContext,
+  recordControllerEvent,
+} from './acts.ts';
 import type { ControllerConfig, ControllerContext } from './context.ts';
 import type { Informers } from './informers.ts';
-import { LOT_WRITES_MAX } from './lots.ts';
-import type { Wake } from './wakes.ts';
+import { BATCH_WRITES_MAX } from './lots.ts';
+import type { WakeSource } from './wakes.ts';
 
-interface Definition<T extends KubeObject, Input, I extends Intent> extends Identity {
+interface Definition<T extends KubeObject, Input, I extends ActorIntent> extends ControllerIdentity {
   readonly resource: ResourceRef;
   /** The other resources of which `observe` needs full objects, not only metadata. */
   readonly reads?: readonly ResourceRef[];
-  readonly wakes: readonly Wake[];
+  readonly wakes: readonly WakeSource[];
   /** Gathers the input for one object, synchronously, from the informers. It must not modify the cached objects. */
   observe(object: T, informers: Informers, config: ControllerConfig): Input;
   /** The state table for the object's parts, if observations report parts. */
   readonly partLife?: StateTable;
-  readonly perform: { [K in I['kind']]: (intent: Extract<I, { kind: K }>, act: Act<T>) => Promise<void> };
+  readonly perform: { [K in I['kind']]: (intent: Extract<I, { kind: K }>, act: IntentContext<T>) => Promise<void> };
 }
 
 /** The definition of a controller that is driven by a plan function. */
 export interface ControllerDefinition<
   T extends KubeObject,
   Input,
-  P extends Plan<I>,
-  I extends Intent,
+  P extends ReconcilePlan<I>,
+  I extends ActorIntent,
 > extends Definition<T, Input, I> {
   /** Computes the plan for one object. Pure. */
-  plan(this: void, input: Input, now: WatchedNow): P;
+  plan(this: void, input: Input, now: ClockedPlanContext): P;
   /** The state table. It must contain every state that a plan can name. */
   readonly life: StateTable;
 }
 
 /** The definition of a controller that is driven by a state machine. */
-interface MachineDefinition<T extends KubeObject, Input, I extends Intent> extends Definition<T, Input, I> {
+interface MachineDefinition<T extends KubeObject, Input, I extends ActorIntent> extends Definition<T, Input, I> {
   /** Computes the observation for the machine: counts, rankings and the status. Pure. */
-  facts(this: void, input: Input, now: WatchedNow): Observation;
+  facts(this: void, input: Input, now: ClockedPlanContext): ActorObservation;
   readonly machine: AnyStateMachine;
 }
 
@@ -58,7 +64,7 @@ export interface Controller {
   host(context: ControllerContext): { host: ActorHost; keys: () => string[] };
 }
 
-export function defineController<T extends KubeObject, Input, P extends Plan<I>, I extends Intent>(
+export function defineController<T extends KubeObject, Input, P extends ReconcilePlan<I>, I extends ActorIntent>(
   definition: ControllerDefinition<T, Input, P, I>,
 ): Controller {
   return controllerOf(definition, definition.plan, () => definition.life);
@@ -68,16 +74,16 @@ export function defineController<T extends KubeObject, Input, P extends Plan<I>,
  * Defines a controller that is driven by a state machine. An experiment may replace the machine
  * (`ControllerContext.machines`).
  */
-export function defineMachineController<T extends KubeObject, Input, I extends Intent>(
+export function defineMachineController<T extends KubeObject, Input, I extends ActorIntent>(
   definition: MachineDefinition<T, Input, I>,
 ): Controller {
   const { kind, facts, machine } = definition;
   return controllerOf(definition, facts, ({ machines }) => machines?.[kind] ?? machine);
 }
 
-function controllerOf<T extends KubeObject, Input, I extends Intent>(
+function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
   definition: Definition<T, Input, I>,
-  evaluate: (input: Input, now: WatchedNow) => Observation,
+  evaluate: (input: Input, now: ClockedPlanContext) => ActorObservation,
   statesOf: (context: ControllerContext) => AnyStateMachine | StateTable,
 ): Controller {
   const { resource, wakes, reads = [], partLife } = definition;
@@ -97,8 +103,8 @@ function controllerOf<T extends KubeObject, Input, I extends Intent>(
       const host = createActorHost<I>({
         kind: {
           kind: definition.kind,
-          life: lifeOf(statesOf(context)),
-          partLife: partLife && lifeOf(partLife),
+          life: buildLifecycle(statesOf(context)),
+          partLife: partLife && buildLifecycle(partLife),
           object: find,
           observe(key, failure) {
             const object = find(key);
@@ -113,7 +119,7 @@ function controllerOf<T extends KubeObject, Input, I extends Intent>(
         informerFor: informers.metadata,
         metrics,
         // One worker per write of a batch, since the workers wait for the same proposal.
-        workers: LOT_WRITES_MAX,
+        workers: BATCH_WRITES_MAX,
       });
       informer.onChange((type, object, previous) => {
         const key = objectKey(object);
@@ -130,19 +136,28 @@ function controllerOf<T extends KubeObject, Input, I extends Intent>(
   };
 }
 
-function performerOf<T extends KubeObject, Input, I extends Intent>(
+function performerOf<T extends KubeObject, Input, I extends ActorIntent>(
   definition: Definition<T, Input, I>,
   with_: { context: ControllerContext; find: (key: string) => T | undefined; lookAgain: (key: string) => void },
 ): ActorKind<I>['perform'] {
   const { context, find, lookAgain } = with_;
   const { resource } = definition;
-  const performers = definition.perform as unknown as Record<string, (intent: Intent, act: Act<T>) => Promise<void>>;
+  const performers = definition.perform as unknown as Record<
+    string,
+    (intent: ActorIntent, act: IntentContext<T>) => Promise<void>
+  >;
   return async (intent, key, reconcile) => {
     const object = find(key);
     if (object === undefined) return;
-    const act = actOf({ identity: definition, context, object, reconcile, lookAgain: () => lookAgain(key) });
+    const act = createIntentContext({
+      identity: definition,
+      context,
+      object,
+      reconcile,
+      lookAgain: () => lookAgain(key),
+    });
     if (intent.kind === 'writeStatus') {
-      await act.write([statusWrite(resource, object, (intent as WriteStatus).status)]);
+      await act.write([buildStatusWrite(resource, object, (intent as WriteStatusIntent).status)]);
       return;
     }
     await performers[intent.kind]?.(intent, act);
@@ -150,15 +165,15 @@ function performerOf<T extends KubeObject, Input, I extends Intent>(
 }
 
 /** Records planned Events, but does not repeat them while an object's observations keep producing the same ones. */
-function createNotes(context: ControllerContext, identity: Identity) {
+function createNotes(context: ControllerContext, identity: ControllerIdentity) {
   const reported = new Map<string, string>();
   return {
-    record(key: string, object: KubeObject | undefined, notes: readonly Note[] = []): void {
+    record(key: string, object: KubeObject | undefined, notes: readonly PlannedEvent[] = []): void {
       const text = notes.length === 0 ? undefined : JSON.stringify(notes);
       if (text === reported.get(key)) return;
       if (text === undefined) reported.delete(key);
       else reported.set(key, text);
-      if (object !== undefined) for (const note of notes) recordNote(context, identity, object, note);
+      if (object !== undefined) for (const note of notes) recordControllerEvent(context, identity, object, note);
     },
     forget: (key: string) => void reported.delete(key),
   };

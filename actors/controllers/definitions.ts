@@ -6,21 +6,21 @@ import { type ConditionLike, formatTime, type KubeObject, withCondition } from '
 import { CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
-import { dependentsOfKinds } from './kind-dependents.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
+import { createKindDependentsCheck } from './kind-dependents.ts';
 
-export const CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';
+export const CRD_CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';
 /** The number of objects that are listed and deleted in one batch. */
-export const CLEANUP_LOT_OBJECTS = 500;
+export const CRD_CLEANUP_BATCH_OBJECTS = 500;
 /** The maximum number of batches per reconcile. The next reconcile continues with the rest. */
-const CLEANUP_LOTS_MAX = 20;
+const CLEANUP_BATCHES_MAX = 20;
 /** The delay before rechecking objects that finalizers still hold. */
-export const CLEANUP_AGAIN_MS = 5_000;
+export const CRD_CLEANUP_RECHECK_MS = 5_000;
 /**
  * The longest time that an empty definition waits for the garbage collector, whose deletions may be rejected. The next
  * constant is the shortest recheck interval.
  */
-export const DEPENDENTS_WAIT_MS = 30_000;
+export const CRD_DEPENDENTS_WAIT_MS = 30_000;
 const DEPENDENTS_AGAIN_MS = 250;
 
 interface Definition extends KubeObject {
@@ -28,7 +28,7 @@ interface Definition extends KubeObject {
   status?: { conditions?: (ConditionLike & { reason?: string; message?: string })[] };
 }
 
-export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
+export function createCrdCleanupController(context: ControllerContext): ControlLoop {
   const { client, clock, informers } = context;
   const definitions = informers.whole<Definition>(CUSTOM_RESOURCE_DEFINITIONS);
   /**
@@ -36,27 +36,28 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
    * hide those listed after them.
    */
   const places = new Map<string, string>();
-  const hasDependents = dependentsOfKinds(informers);
+  const hasDependents = createKindDependentsCheck(informers);
   /** The time at which each definition was first found empty, keyed by name. */
   const emptySinceMs = new Map<string, number>();
   const handle = async (name: string, term: number): Promise<void> => {
     const definition = definitions.get(undefined, name);
     const { deletionTimestamp, finalizers = [] } = definition?.metadata ?? {};
-    if (definition === undefined || deletionTimestamp === undefined || !finalizers.includes(CLEANUP_FINALIZER)) return;
+    if (definition === undefined || deletionTimestamp === undefined || !finalizers.includes(CRD_CLEANUP_FINALIZER))
+      return;
     const left = await empty(definition, term);
     if (left > 0) {
       await writeStatus(definition, left, term);
-      loop.lookAfter(name, CLEANUP_AGAIN_MS);
+      loop.lookAfter(name, CRD_CLEANUP_RECHECK_MS);
       return;
     }
     places.delete(name);
     // Once the kind is not served, the garbage collector cannot tell that an owner of that kind is gone.
     const waitedMs = clock.monotonicMs() - emptySinceMs.getOrInsert(name, clock.monotonicMs());
-    if (waitedMs < DEPENDENTS_WAIT_MS && hasDependents(kindsOf(definition))) {
+    if (waitedMs < CRD_DEPENDENTS_WAIT_MS && hasDependents(kindsOf(definition))) {
       loop.lookAfter(name, Math.max(DEPENDENTS_AGAIN_MS, waitedMs / 2));
       return;
     }
-    const rest = finalizers.filter((finalizer) => finalizer !== CLEANUP_FINALIZER);
+    const rest = finalizers.filter((finalizer) => finalizer !== CRD_CLEANUP_FINALIZER);
     const metadata = { ...definition.metadata, finalizers: rest };
     await client.update(CUSTOM_RESOURCE_DEFINITIONS, { ...definition, metadata }, { term });
   };
@@ -75,7 +76,11 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     places.delete(name);
     let lots = 0;
     do {
-      const options = { limit: CLEANUP_LOT_OBJECTS, isLean: true, ...(next === undefined ? {} : { continue: next }) };
+      const options = {
+        limit: CRD_CLEANUP_BATCH_OBJECTS,
+        isLean: true,
+        ...(next === undefined ? {} : { continue: next }),
+      };
       const { items, metadata } = await client.list(kind, options);
       const writes = items
         .filter((object) => object.metadata?.deletionTimestamp === undefined)
@@ -88,7 +93,7 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
       if (writes.length > 0) await client.batch(writes, { term });
       next = metadata.continue === '' ? undefined : metadata.continue;
       lots += 1;
-    } while (next !== undefined && lots < CLEANUP_LOTS_MAX);
+    } while (next !== undefined && lots < CLEANUP_BATCHES_MAX);
     if (next !== undefined) places.set(name, next);
     const left = await client.list(kind, { limit: 1 });
     return left.items.length + (left.metadata.remainingItemCount ?? 0);
@@ -107,7 +112,7 @@ export function cleanUpDefinitions(context: ControllerContext): ControlLoop {
     await client.update(CUSTOM_RESOURCE_DEFINITIONS, updated, { term, subresource: 'status' });
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'definitions',
     keys: () => definitions.list().map(({ metadata }) => metadata?.name ?? ''),
     handle,

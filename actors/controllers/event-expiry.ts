@@ -4,13 +4,13 @@ import { EVENTS } from '#src/api/resources.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
 import { expiredBeforeMs, isInFuture, watchClock } from '#src/base/stored-time.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, everySweep } from './control-loop.ts';
+import { type ControlLoop, createSweepLoop } from './control-loop.ts';
 
 /** The maximum number of Events deleted per sweep. */
 export const EVENTS_PER_SWEEP = 5_000;
 export const EVENTS_PER_PAGE = 500;
 /** How many of the oldest Events a full scan keeps in memory: about 5 MB. */
-export const EVENTS_REMEMBERED = 20_000;
+export const OLDEST_EVENTS_CACHED_MAX = 20_000;
 /** The tolerated skew of a machine's clock into the future. */
 const AHEAD_MS_MAX = 600_000;
 
@@ -38,7 +38,7 @@ export function expireEvents(context: ControllerContext): ControlLoop {
   const { client, clock, config } = context;
   const readClock = watchClock(clock);
   let oldest: Oldest = { events: [], throughMs: 0 };
-  return everySweep(context, 'events', async (term) => {
+  return createSweepLoop(context, 'events', async (term) => {
     const now = readClock();
     const { nowMs } = now;
     const oldMs = expiredBeforeMs(config.eventTtlMs, now);
@@ -74,8 +74,8 @@ async function findOldest(client: Client, nowMs: number): Promise<Oldest> {
   let throughMs = nowMs;
   const keepOldest = (): void => {
     events.sort((a, b) => a.seenMs - b.seenMs);
-    if (events.length <= EVENTS_REMEMBERED) return;
-    events = events.slice(0, EVENTS_REMEMBERED);
+    if (events.length <= OLDEST_EVENTS_CACHED_MAX) return;
+    events = events.slice(0, OLDEST_EVENTS_CACHED_MAX);
     throughMs = events.at(-1)?.seenMs ?? nowMs;
   };
   let next: string | undefined;
@@ -87,7 +87,7 @@ async function findOldest(client: Client, nowMs: number): Promise<Oldest> {
       const seenMs = Math.min(lastSeenMs(event, nowMs), nowMs);
       if (seenMs <= throughMs) events.push({ seenMs, namespace, name, resourceVersion });
     }
-    if (events.length >= 2 * EVENTS_REMEMBERED) keepOldest();
+    if (events.length >= 2 * OLDEST_EVENTS_CACHED_MAX) keepOldest();
     next = page.metadata.continue;
   } while (next !== undefined && next !== '');
   keepOldest();

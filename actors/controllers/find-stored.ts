@@ -8,7 +8,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 
 /** Finds a stored object; undefined if there is none of that name. */
-export async function findStored<T extends KubeObject>(
+export async function findStoredObject<T extends KubeObject>(
   client: Client,
   resource: ResourceRef,
   { name, namespace }: { name: string; namespace?: string | undefined },

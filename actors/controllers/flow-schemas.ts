@@ -1,12 +1,12 @@
 /**
  * Reports in each FlowSchema's status whether its priority level exists. kubectl shows this in the column MISSINGPL.
  */
-import type { Plan } from '#actors/plan.ts';
+import type { ReconcilePlan } from '#actors/plan.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { defineController } from './define-controller.ts';
-import type { Wake } from './wakes.ts';
+import type { WakeSource } from './wakes.ts';
 
 interface FlowSchema extends KubeObject {
   spec?: { priorityLevelConfiguration?: { name?: string } };
@@ -19,7 +19,7 @@ interface Facts {
   isThere: boolean;
 }
 
-export const flowSchemas = defineController<FlowSchema, Facts, Plan<never>, never>({
+export const flowSchemaController = defineController<FlowSchema, Facts, ReconcilePlan<never>, never>({
   kind: 'FlowSchema',
   apiVersion: 'flowcontrol.apiserver.k8s.io/v1',
   resource: FLOW_SCHEMAS,
@@ -46,7 +46,7 @@ export const flowSchemas = defineController<FlowSchema, Facts, Plan<never>, neve
   perform: {},
 });
 
-function levelsThatComeAndGo(): Wake {
+function levelsThatComeAndGo(): WakeSource {
   return (informers, wake) => {
     informers.metadata(PRIORITY_LEVELS)?.onChange((type) => {
       if (type !== 'MODIFIED') for (const schema of informers.whole(FLOW_SCHEMAS).list()) wake(objectKey(schema));

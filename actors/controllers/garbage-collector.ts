@@ -10,8 +10,8 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
-import { keyedLoop, type ControlLoop } from './control-loop.ts';
-import { LOT_WRITES_MAX } from './lots.ts';
+import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
+import { BATCH_WRITES_MAX } from './lots.ts';
 import { resourceName } from '#src/api/resources.ts';
 import { splitApiVersion, type Kind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';
@@ -54,9 +54,9 @@ export function collectGarbage(context: ControllerContext): ControlLoop {
    */
   const mayMissDependents = (): boolean =>
     clock.monotonicMs() - beganMs < CUSTOM_WAIT_MS && !(caughtUpTerm === term && informers.custom.isSynced());
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'garbage',
-    workers: LOT_WRITES_MAX,
+    workers: BATCH_WRITES_MAX,
     *keys() {
       for (const [uid, { object }] of graph.entries()) if (concerns(object, undefined)) yield uid;
     },
@@ -139,7 +139,7 @@ class Collector {
     this.#enqueue = from.look;
   }
 
-  async handle(known: Known, term: number): Promise<void> {
+  async handle(known: GraphEntry, term: number): Promise<void> {
     const { deletionTimestamp, finalizers = [], ownerReferences = [] } = known.object.metadata ?? {};
     if (deletionTimestamp === undefined) {
       if (ownerReferences.length > 0) await this.#checkOwners(known, term);
@@ -148,7 +148,7 @@ class Collector {
   }
 
   /** Checks whether a dependent still has an owner that keeps it. */
-  async #checkOwners(known: Known, term: number): Promise<void> {
+  async #checkOwners(known: GraphEntry, term: number): Promise<void> {
     const { ownerReferences = [], finalizers = [], uid = '' } = known.object.metadata ?? {};
     const solid: OwnerReference[] = [];
     let isAwaited = false;
@@ -173,7 +173,7 @@ class Collector {
    * Breaks a cycle of foreground deletions. If this object's dependents are themselves being deleted in the foreground,
    * it stops blocking its owners.
    */
-  async #unblock(known: Known, term: number): Promise<Known> {
+  async #unblock(known: GraphEntry, term: number): Promise<GraphEntry> {
     const { uid = '', ownerReferences = [] } = known.object.metadata ?? {};
     const isCircle = [...this.#graph.dependentsOf(uid)].some((dependent) => {
       const found = this.#graph.get(dependent);
@@ -184,16 +184,16 @@ class Collector {
     return { ...known, object: await this.#patch(known, { ownerReferences: freed }, term) };
   }
 
-  async #finishForeground(known: Known, term: number): Promise<void> {
+  async #finishForeground(known: GraphEntry, term: number): Promise<void> {
     const { uid = '', finalizers = [] } = known.object.metadata ?? {};
     const dependents = [...this.#graph.dependentsOf(uid)].flatMap((dependent) => this.#graph.get(dependent) ?? []);
-    const look = ({ object }: Known): void => this.#enqueue(object.metadata?.uid ?? '');
-    const blocks = ({ object }: Known): boolean =>
+    const look = ({ object }: GraphEntry): void => this.#enqueue(object.metadata?.uid ?? '');
+    const blocks = ({ object }: GraphEntry): boolean =>
       object.metadata?.ownerReferences?.find((owner) => owner.uid === uid)?.blockOwnerDeletion === true;
     if (dependents.some(blocks)) return dependents.forEach(look);
     // Remove the finalizer last: another finalizer may keep the owner alive, and a new leader would then not know that
     // its dependents must be deleted.
-    const judge = (dependent: Known): Promise<void> =>
+    const judge = (dependent: GraphEntry): Promise<void> =>
       this.#checkOwners(dependent, term).catch((error: unknown) => {
         if (!isApiError(error) || isFenced(error)) throw error;
         // Requeue the dependent, so that a rejected write does not make it block its owner.
@@ -203,7 +203,7 @@ class Collector {
     await this.#patch(known, { finalizers: finalizers.filter((finalizer) => finalizer !== FOREGROUND) }, term);
   }
 
-  async #orphanDependents(known: Known, term: number): Promise<void> {
+  async #orphanDependents(known: GraphEntry, term: number): Promise<void> {
     const { uid = '', finalizers = [] } = known.object.metadata ?? {};
     const dependents = new Set(this.#graph.dependentsOf(uid));
     const released = await Promise.allSettled(
@@ -228,7 +228,7 @@ class Collector {
   }
 
   /** Patches the metadata, provided that the object still has the resourceVersion on which the decision was based. */
-  async #patch({ kind, object }: Known, metadata: object, term: number): Promise<KubeObject> {
+  async #patch({ kind, object }: GraphEntry, metadata: object, term: number): Promise<KubeObject> {
     const { name = '', namespace, resourceVersion } = object.metadata ?? {};
     const patch = { type: 'merge' as const, body: { metadata: { resourceVersion, ...metadata } } };
     const place = { name, ...(namespace === undefined ? {} : { namespace }) };
@@ -236,7 +236,7 @@ class Collector {
   }
 
   async #remove(
-    { kind, object }: Known,
+    { kind, object }: GraphEntry,
     propagationPolicy: 'Orphan' | 'Foreground' | 'Background',
     term: number,
   ): Promise<void> {
@@ -258,7 +258,7 @@ class Collector {
 }
 
 /** Reports a wrong owner reference as an Event of the dependent, where its user will see it. */
-function foreignOwners(context: ControllerContext): (dependent: Known, reference: OwnerReference) => void {
+function foreignOwners(context: ControllerContext): (dependent: GraphEntry, reference: OwnerReference) => void {
   return ({ kind, object }, { apiVersion, kind: ownerKind, name, uid }) => {
     const namespace = object.metadata?.namespace ?? '';
     const owner = `[${apiVersion}/${ownerKind}, namespace: ${namespace}, name: ${name}, uid: ${uid}]`;
@@ -296,7 +296,7 @@ const FOREGROUND = 'foregroundDeletion';
 type OwnerState = 'solid' | 'waiting' | 'absent';
 
 interface OwnerStates {
-  of(dependent: Known, reference: OwnerReference): Promise<OwnerState>;
+  of(dependent: GraphEntry, reference: OwnerReference): Promise<OwnerState>;
   /** Clears the cache of absent owners, since they may have been created meanwhile. */
   reset(): void;
 }
@@ -305,7 +305,7 @@ function createOwnerStates(setup: {
   client: Client;
   graph: OwnerGraph;
   /** Called when the owner is in a namespace that the dependent cannot refer to. */
-  onForeign: (dependent: Known, reference: OwnerReference) => void;
+  onForeign: (dependent: GraphEntry, reference: OwnerReference) => void;
 }): OwnerStates {
   const { client, graph, onForeign } = setup;
   /** Owners known not to exist, so that thousands of dependents cause only one request. */
@@ -323,7 +323,7 @@ function createOwnerStates(setup: {
     }
   };
 
-  const ask = async (dependent: Known, reference: OwnerReference): Promise<OwnerState> => {
+  const lookUpOwner = async (dependent: GraphEntry, reference: OwnerReference): Promise<OwnerState> => {
     const namespace = dependent.object.metadata?.namespace;
     const { apiVersion, kind: ownerKind, name, uid } = reference;
     const place = [namespace ?? '', apiVersion, ownerKind, name, uid].join('/');
@@ -351,33 +351,33 @@ function createOwnerStates(setup: {
       // A reference with the right uid but another name, kind or namespace does not refer to this owner.
       const ownerNamespace = owner?.object.metadata?.namespace;
       if (ownerNamespace !== undefined && ownerNamespace !== namespace) onForeign(dependent, reference);
-      return await ask(dependent, reference);
+      return await lookUpOwner(dependent, reference);
     },
     reset: () => absent.clear(),
   };
 }
 
-function isWaiting({ object }: Known): boolean {
+function isWaiting({ object }: GraphEntry): boolean {
   const { deletionTimestamp, finalizers = [] } = object.metadata ?? {};
   return deletionTimestamp !== undefined && finalizers.includes(FOREGROUND);
 }
 
 /** Returns true if a reference in the dependent's namespace means this owner. */
-function isNamedBy(reference: OwnerReference, owner: Known, dependentNamespace: string | undefined): boolean {
+function isNamedBy(reference: OwnerReference, owner: GraphEntry, dependentNamespace: string | undefined): boolean {
   const { kind, object } = owner;
   const { group } = splitApiVersion(reference.apiVersion);
   const isPlace = object.metadata?.namespace === undefined || object.metadata.namespace === dependentNamespace;
   return isPlace && group === kind.group && reference.kind === kind.kind && reference.name === object.metadata?.name;
 }
 
-interface Known {
+interface GraphEntry {
   kind: Kind;
   object: KubeObject;
 }
 
 /** The graph of owners and dependents among all stored objects, by uid, from the node's cache. */
 class OwnerGraph {
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, GraphEntry>();
   /** The uids of the dependents, keyed by the uid of their owner. */
   readonly #dependents = new Map<string, Set<string>>();
   readonly #onChange: (object: KubeObject, previous: KubeObject | undefined, isGone: boolean) => void;
@@ -386,11 +386,11 @@ class OwnerGraph {
     this.#onChange = onChange;
   }
 
-  get(uid: string): Known | undefined {
+  get(uid: string): GraphEntry | undefined {
     return this.#known.get(uid);
   }
 
-  entries(): IterableIterator<[string, Known]> {
+  entries(): IterableIterator<[string, GraphEntry]> {
     return this.#known.entries();
   }
 

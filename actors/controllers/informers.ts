@@ -30,7 +30,7 @@ import type { IndexFunction } from '#src/client/object-copy.ts';
 import { createCustomInformers, type CustomInformers } from './custom-informers.ts';
 
 /** The namespace of the nodes' Leases. Leases elsewhere are not heartbeats. */
-export const LEASE_NAMESPACE = 'kube-node-lease';
+export const NODE_LEASE_NAMESPACE = 'kube-node-lease';
 
 export interface Informers {
   readonly pods: Informer<Pod>;
@@ -68,16 +68,16 @@ export interface Informers {
   caughtUp(): Promise<unknown>;
 }
 
-export const OWNER = 'owner';
-export const NAMESPACE = 'namespace';
-export const NODE = 'node';
-export const SERVICE = 'service';
-export const VOLUME_SOURCE = 'volumeSource';
-export const SELECTOR = 'selector';
-export const ACCOUNT = 'account';
+export const OWNER_INDEX = 'owner';
+export const NAMESPACE_INDEX = 'namespace';
+export const NODE_INDEX = 'node';
+export const SERVICE_INDEX = 'service';
+export const VOLUME_SOURCE_INDEX = 'volumeSource';
+export const SELECTOR_INDEX = 'selector';
+export const SERVICE_ACCOUNT_INDEX = 'account';
 
 /** The index of objects by their controller. Objects without one are under `orphan/NAMESPACE`. */
-export const CONTROLLER = 'controller';
+export const CONTROLLER_INDEX = 'controller';
 
 /** The resources of which control loops outside the controller table need full objects. */
 const READ_WHOLE = [
@@ -88,7 +88,7 @@ const READ_WHOLE = [
   resources.RESOURCE_CLAIM_TEMPLATES,
   resources.CSI_DRIVERS,
 ];
-const EVERY_INDEX = { [OWNER]: byOwner, [CONTROLLER]: byController, [NAMESPACE]: byNamespace };
+const EVERY_INDEX = { [OWNER_INDEX]: byOwner, [CONTROLLER_INDEX]: byController, [NAMESPACE_INDEX]: byNamespace };
 
 /** All kinds that may own objects or be owned, once per storage. Events are left out: they own nothing and expire by age. */
 function collectedKinds(): Kind[] {
@@ -123,27 +123,30 @@ export function createInformers(
   };
   const main = {
     pods: hold<Pod>(resources.PODS, {
-      [OWNER]: byOwner,
-      [CONTROLLER]: byController,
-      [NAMESPACE]: byNamespace,
-      [NODE]: byNode,
+      [OWNER_INDEX]: byOwner,
+      [CONTROLLER_INDEX]: byController,
+      [NAMESPACE_INDEX]: byNamespace,
+      [NODE_INDEX]: byNode,
     }),
     nodes: hold<Node>(resources.NODES),
     namespaces: hold<Namespace>(resources.NAMESPACES),
-    services: hold<Service>(resources.SERVICES, { [NAMESPACE]: byNamespace, [SELECTOR]: bySelector }),
-    endpointSlices: hold<EndpointSlice>(resources.ENDPOINT_SLICES, { [OWNER]: byOwner, [SERVICE]: byService }),
+    services: hold<Service>(resources.SERVICES, { [NAMESPACE_INDEX]: byNamespace, [SELECTOR_INDEX]: bySelector }),
+    endpointSlices: hold<EndpointSlice>(resources.ENDPOINT_SLICES, {
+      [OWNER_INDEX]: byOwner,
+      [SERVICE_INDEX]: byService,
+    }),
     endpoints: hold<Endpoints>(resources.ENDPOINTS),
     replicaSets: hold<ReplicaSet>(resources.REPLICA_SETS, EVERY_INDEX),
     replicationControllers: hold<ReplicationController>(resources.REPLICATION_CONTROLLERS, EVERY_INDEX),
-    deployments: hold<Deployment>(resources.DEPLOYMENTS, { [NAMESPACE]: byNamespace }),
+    deployments: hold<Deployment>(resources.DEPLOYMENTS, { [NAMESPACE_INDEX]: byNamespace }),
     leases: hold<Lease>(resources.LEASES),
     configMaps: hold<ConfigMap>(resources.CONFIG_MAPS),
-    serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [NAMESPACE]: byNamespace }),
-    disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, { [NAMESPACE]: byNamespace }),
+    serviceAccounts: hold<ServiceAccount>(resources.SERVICE_ACCOUNTS, { [NAMESPACE_INDEX]: byNamespace }),
+    disruptionBudgets: hold<PodDisruptionBudget>(resources.DISRUPTION_BUDGETS, { [NAMESPACE_INDEX]: byNamespace }),
   };
-  hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, { ...EVERY_INDEX, [VOLUME_SOURCE]: byVolumeSource });
+  hold<PersistentVolumeClaim>(resources.VOLUME_CLAIMS, { ...EVERY_INDEX, [VOLUME_SOURCE_INDEX]: byVolumeSource });
   const tokenSecrets = cache.whole<Secret>(resources.SECRETS, {
-    indices: { [ACCOUNT]: byAccount },
+    indices: { [SERVICE_ACCOUNT_INDEX]: byAccount },
     only: { index: byType, key: ACCOUNT_TOKEN_TYPE },
   });
   // The definitions determine which custom kinds there are, and the APIServices where remote groups are served.

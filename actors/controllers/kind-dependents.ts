@@ -9,7 +9,7 @@ import type { Informers } from './informers.ts';
  * Returns a function that reports whether the garbage collector still has work for owners of the given versions of one
  * kind. That function scans all informers.
  */
-export function dependentsOfKinds(informers: Informers): (versions: readonly Kind[]) => boolean {
+export function createKindDependentsCheck(informers: Informers): (versions: readonly Kind[]) => boolean {
   const copies = new Set<Informer<MetadataOnly>>(informers.collected.map(({ informer }) => informer));
   informers.custom.follow((_kind, informer) => {
     copies.add(informer);

@@ -2,13 +2,13 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
-import type { WriteInLots } from './context.ts';
+import type { BatchedWriter } from './context.ts';
 
 /**
  * The maximum number of writes in one proposal. Applying them and notifying all watches blocks the event loop for a few
  * milliseconds.
  */
-export const LOT_WRITES_MAX = 128;
+export const BATCH_WRITES_MAX = 128;
 
 interface Waiting {
   write: Write;
@@ -16,11 +16,11 @@ interface Waiting {
   reject: (error: Error) => void;
 }
 
-export function writeInLots(setup: {
+export function createBatchedWriter(setup: {
   client: Client;
   clock: Clock;
   onRefusal?: ((write: Write) => void) | undefined;
-}): WriteInLots {
+}): BatchedWriter {
   const { client, clock, onRefusal } = setup;
   const waiting = new Map<number, Waiting[]>();
 
@@ -44,7 +44,7 @@ export function writeInLots(setup: {
   const flush = async (term: number): Promise<void> => {
     const all = waiting.get(term) ?? [];
     waiting.delete(term);
-    while (all.length > 0) await send(term, all.splice(0, batchSizeOf(client, LOT_WRITES_MAX)));
+    while (all.length > 0) await send(term, all.splice(0, batchSizeOf(client, BATCH_WRITES_MAX)));
   };
 
   return (term, write) =>

@@ -9,10 +9,10 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, everySweep } from './control-loop.ts';
-import { findStored } from './find-stored.ts';
-import { NODE } from './informers.ts';
-import { removePods } from './pod-writes.ts';
+import { type ControlLoop, createSweepLoop } from './control-loop.ts';
+import { findStoredObject } from './find-stored.ts';
+import { NODE_INDEX } from './informers.ts';
+import { failAndDeletePods } from './pod-writes.ts';
 
 /** The maximum number of Pods of each category that one sweep deletes. */
 const PODS_PER_SWEEP = 500;
@@ -57,8 +57,8 @@ export function collectPods(context: ControllerContext): ControlLoop {
     const term = leading;
     if (term === undefined) return;
     try {
-      if ((await findStored(client, NODES, { name })) !== undefined) return;
-      await removeOrphans(informers.pods.byIndex(NODE, name).slice(0, PODS_PER_SWEEP), term);
+      if ((await findStoredObject(client, NODES, { name })) !== undefined) return;
+      await removeOrphans(informers.pods.byIndex(NODE_INDEX, name).slice(0, PODS_PER_SWEEP), term);
     } catch (error) {
       context.log.scope('sweeps').info('the Pods of a node that is gone wait for the next sweep', {
         node: name,
@@ -75,7 +75,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
 
   async function removeOrphans(pods: readonly Pod[], term: number): Promise<void> {
     const why = { reason: 'DeletionByPodGC', message: 'PodGC: node no longer exists', nowMs: clock.wallMs() };
-    await removePods(pods, writer(term), why);
+    await failAndDeletePods(pods, writer(term), why);
   }
 
   /** Returns the nodes that still have Pods and have been missing for the whole quarantine. */
@@ -97,21 +97,22 @@ export function collectPods(context: ControllerContext): ControlLoop {
     const pods: Pod[] = [];
     for (const name of goneNodes()) {
       if (pods.length >= PODS_PER_SWEEP) break;
-      if ((await findStored(client, NODES, { name })) === undefined) pods.push(...informers.pods.byIndex(NODE, name));
+      if ((await findStoredObject(client, NODES, { name })) === undefined)
+        pods.push(...informers.pods.byIndex(NODE_INDEX, name));
     }
     return pods;
   };
   const endsNowhere = (): Pod[] =>
-    informers.pods.byIndex(NODE, '').filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
+    informers.pods.byIndex(NODE_INDEX, '').filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
   const endedLongAgo = (): Pod[] => {
     const ended = informers.pods.list().filter(hasEnded);
     const surplus = ended.length - config.endedPodsMax;
     return surplus <= 0 ? [] : ended.toSorted(byAge).slice(0, surplus);
   };
 
-  const sweeps = everySweep(context, 'pods', async (term) => {
+  const sweeps = createSweepLoop(context, 'pods', async (term) => {
     await removeOrphans((await orphaned()).slice(0, PODS_PER_SWEEP), term);
-    await removePods([...endsNowhere(), ...endedLongAgo()].slice(0, PODS_PER_SWEEP), writer(term));
+    await failAndDeletePods([...endsNowhere(), ...endedLongAgo()].slice(0, PODS_PER_SWEEP), writer(term));
   });
   return {
     start(term) {

@@ -5,19 +5,22 @@ import { hasEnded, observedGenerationOf } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
-import type { Act } from './acts.ts';
+import type { IntentContext } from './acts.ts';
 
 /**
  * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500
  * requests.
  */
-export async function createPods<T extends KubeObject>(act: Act<T>, pods: readonly Pod[]): Promise<void> {
+export async function createPods<T extends KubeObject>(act: IntentContext<T>, pods: readonly Pod[]): Promise<void> {
   let batch = act.failures > 0 ? 1 : pods.length;
   for (let made = 0; made < pods.length; made += batch, batch *= 2)
     await createPodsAtOnce(act, pods.slice(made, made + batch));
 }
 
-export async function createPodsAtOnce<T extends KubeObject>(act: Act<T>, pods: readonly Pod[]): Promise<void> {
+export async function createPodsAtOnce<T extends KubeObject>(
+  act: IntentContext<T>,
+  pods: readonly Pod[],
+): Promise<void> {
   const namespace = act.object.metadata?.namespace ?? '';
   const writes = pods.map((object): Write => ({ verb: 'create', resource: PODS, namespace, object }));
   const { written, refusal } = await each(act, writes);
@@ -29,12 +32,12 @@ export async function createPodsAtOnce<T extends KubeObject>(act: Act<T>, pods: 
 }
 
 export async function deletePods<T extends KubeObject>(
-  act: Act<T>,
+  act: IntentContext<T>,
   pods: readonly Pick<Pod, 'metadata'>[],
 ): Promise<void> {
   const { written, refusal } = await each(
     act,
-    pods.map((pod) => deletionOf(pod)),
+    pods.map((pod) => buildPodDeletion(pod)),
   );
   for (const { metadata } of written)
     act.note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted pod: ${metadata?.name ?? ''}` });
@@ -48,7 +51,7 @@ export async function deletePods<T extends KubeObject>(
  * Pods.
  */
 async function each<T extends KubeObject>(
-  act: Act<T>,
+  act: IntentContext<T>,
   writes: readonly Write[],
 ): Promise<{ written: KubeObject[]; refusal: Error | undefined }> {
   const results = await Promise.allSettled(writes.map((write) => act.write([write])));
@@ -60,13 +63,13 @@ async function each<T extends KubeObject>(
 }
 
 /** Builds a patch of a Pod's metadata. The uid makes it a no-op for another Pod of the same name. */
-export function patchOf({ metadata }: Pick<Pod, 'metadata'>, change: object): Write {
+export function buildPodMetadataPatch({ metadata }: Pick<Pod, 'metadata'>, change: object): Write {
   const { namespace = '', name = '', uid = '' } = metadata;
   const body = { metadata: { uid, ...change } };
   return { verb: 'patch', resource: PODS, namespace, name, patch: { type: 'strategic', body } };
 }
 
-export function deletionOf({ metadata }: Pick<Pod, 'metadata'>, gracePeriodSeconds?: number): Write {
+export function buildPodDeletion({ metadata }: Pick<Pod, 'metadata'>, gracePeriodSeconds?: number): Write {
   const { namespace = '', name = '', uid = '' } = metadata;
   const grace = gracePeriodSeconds === undefined ? {} : { gracePeriodSeconds };
   return { verb: 'delete', resource: PODS, namespace, name, options: { ...grace, preconditions: { uid } } };
@@ -76,7 +79,7 @@ export function deletionOf({ metadata }: Pick<Pod, 'metadata'>, gracePeriodSecon
  * Builds the write that sets DisruptionTarget on a Pod before the control plane deletes it, so that a Job need not
  * count it as a failure.
  */
-export function disruptionOf(pod: Pod, why: { reason: string; message: string }, nowMs: number): Write {
+export function buildDisruptionPatch(pod: Pod, why: { reason: string; message: string }, nowMs: number): Write {
   const condition = {
     type: 'DisruptionTarget',
     status: 'True',
@@ -91,7 +94,7 @@ export function disruptionOf(pod: Pod, why: { reason: string; message: string },
  * Force-deletes Pods that no kubelet will terminate. Their phase is first set to Failed, so that their controllers
  * count them.
  */
-export async function removePods(
+export async function failAndDeletePods(
   pods: readonly Pod[],
   write: (writes: readonly Write[]) => Promise<unknown>,
   why?: { reason: string; message: string; nowMs: number },
@@ -99,10 +102,10 @@ export async function removePods(
   const running = pods.filter((pod) => !hasEnded(pod));
   if (why !== undefined) {
     const { nowMs, ...reason } = why;
-    await write(running.map((pod) => disruptionOf(pod, reason, nowMs)));
+    await write(running.map((pod) => buildDisruptionPatch(pod, reason, nowMs)));
   }
   await write(running.map((pod) => statusPatch(pod, { phase: 'Failed' })));
-  await write(pods.map((pod) => deletionOf(pod, 0)));
+  await write(pods.map((pod) => buildPodDeletion(pod, 0)));
 }
 
 function statusPatch({ metadata }: Pod, status: object): Write {

@@ -2,28 +2,31 @@
 import type { RevisionIntent, RevisionsInput } from '#actors/revisions.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
-import type { Act } from './acts.ts';
-import { CONTROLLER, type Informers } from './informers.ts';
+import type { IntentContext } from './acts.ts';
+import { CONTROLLER_INDEX, type Informers } from './informers.ts';
 import { CONTROLLER_REVISIONS } from '#src/api/resources.ts';
 
 /**
  * Reads an object's ControllerRevisions for `observe`. The controller must list `CONTROLLER_REVISIONS` in its `reads`
  * and be woken by them.
  */
-export function revisionsFor(
+export function observeRevisions(
   { metadata }: KubeObject,
   informers: Informers,
 ): Pick<RevisionsInput, 'revisions' | 'isTaken'> {
   const all = informers.whole<ControllerRevision>(CONTROLLER_REVISIONS);
   const namespace = metadata?.namespace ?? '';
   return {
-    revisions: [...all.byIndex(CONTROLLER, metadata?.uid ?? ''), ...all.byIndex(CONTROLLER, `orphan/${namespace}`)],
+    revisions: [
+      ...all.byIndex(CONTROLLER_INDEX, metadata?.uid ?? ''),
+      ...all.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
+    ],
     isTaken: (name) => all.get(namespace, name) !== undefined,
   };
 }
 
 type Performers<T extends KubeObject> = {
-  [K in RevisionIntent['kind']]: (intent: Extract<RevisionIntent, { kind: K }>, act: Act<T>) => Promise<void>;
+  [K in RevisionIntent['kind']]: (intent: Extract<RevisionIntent, { kind: K }>, act: IntentContext<T>) => Promise<void>;
 };
 
 /** Returns the handlers of the revision intents, for a controller's `perform` table. */

@@ -7,7 +7,7 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
 const CA_MAP = 'kube-root-ca.crt';
 const NOTE = 'Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints.';
@@ -15,7 +15,7 @@ const NOTE = 'Contains a CA bundle that can be used to verify the kube-apiserver
 export function publishRootCa(context: ControllerContext): ControlLoop {
   const { informers, client, config } = context;
   const { namespaces, configMaps } = informers;
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'root-ca-cert-publisher',
     keys: () => namespaces.list().map(objectKey),
     async handle(namespace, term) {

@@ -6,14 +6,14 @@ import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import { SERVICE_ACCOUNTS } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
 const NAME = 'default';
 
-export function keepServiceAccounts(context: ControllerContext): ControlLoop {
+export function ensureDefaultServiceAccounts(context: ControllerContext): ControlLoop {
   const { informers, client } = context;
   const { namespaces, serviceAccounts } = informers;
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'serviceaccount',
     keys: () => namespaces.list().map(objectKey),
     async handle(namespace, term) {

@@ -8,17 +8,17 @@ import { hasEnded, isEnding } from '#src/api/pod-state.ts';
 import { PODS, split } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
 /**
  * The age at which a DisruptionTarget condition is stale. The component that sets it normally deletes the Pod right
  * afterwards.
  */
-export const STALE_AFTER_MS = 120_000;
+export const DISRUPTION_STALE_AFTER_MS = 120_000;
 /** The reason used by kubelet evictions. It never goes stale, because such a Pod may take any time to terminate. */
 const BY_KUBELET = 'TerminationByKubelet';
 
-export function endStaleDisruptions(context: ControllerContext): ControlLoop {
+export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
   const { informers, clock, write } = context;
   /**
    * Returns the time until the Pod's DisruptionTarget condition is stale; undefined if the Pod has none or is really
@@ -28,9 +28,9 @@ export function endStaleDisruptions(context: ControllerContext): ControlLoop {
     const condition = findCondition(pod.status?.conditions, 'DisruptionTarget');
     if (condition?.status !== 'True' || condition.reason === BY_KUBELET || isEnding(pod) || hasEnded(pod))
       return undefined;
-    return (Date.parse(condition.lastTransitionTime ?? '') || 0) + STALE_AFTER_MS - clock.wallMs();
+    return (Date.parse(condition.lastTransitionTime ?? '') || 0) + DISRUPTION_STALE_AFTER_MS - clock.wallMs();
   };
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'stale-disruptions',
     *keys() {
       for (const pod of informers.pods.list()) if (staleInMs(pod) !== undefined) yield objectKey(pod);

@@ -11,7 +11,7 @@ import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Client, Write } from '#src/client/client.ts';
-import type { WriteInLots } from './context.ts';
+import type { BatchedWriter } from './context.ts';
 
 type Create = Extract<Write, { verb: 'create' }>;
 
@@ -24,13 +24,13 @@ const NAMES_TRIED_MAX = 8;
  * Wraps `write` so that it generates the names for `generateName` objects itself, and reuses a name after an attempt
  * with an unknown result.
  */
-export function createOnce(from: {
+export function withIdempotentCreates(from: {
   client: Client;
   random: Random;
-  write: WriteInLots;
+  write: BatchedWriter;
   /** Resolves when the resource's informer has seen everything that is in the store now. */
   caughtUp: (resource: ResourceRef) => Promise<unknown> | undefined;
-}): WriteInLots {
+}): BatchedWriter {
   const open = new OpenNames();
   const attempt = async (term: number, create: Create): Promise<KubeObject | undefined> => {
     const { metadata } = create.object;

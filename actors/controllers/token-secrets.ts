@@ -9,8 +9,8 @@ import { SECRETS, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
 import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
-import { type ControlLoop, keyedLoop } from './control-loop.ts';
-import { ACCOUNT } from './informers.ts';
+import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
+import { SERVICE_ACCOUNT_INDEX } from './informers.ts';
 
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 /** The maximum token lifetime, 136 years, because such tokens do not expire in Kubernetes. */
@@ -79,7 +79,7 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
     return status?.token ?? '';
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'token-secrets',
     keys: () => informers.tokenSecrets.list().map(objectKey),
     handle,
@@ -89,7 +89,8 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
   });
   informers.serviceAccounts.onChange((type, account) => {
     if (type === 'MODIFIED') return;
-    for (const secret of informers.tokenSecrets.byIndex(ACCOUNT, objectKey(account))) loop.look(objectKey(secret));
+    for (const secret of informers.tokenSecrets.byIndex(SERVICE_ACCOUNT_INDEX, objectKey(account)))
+      loop.look(objectKey(secret));
   });
   return loop;
 }

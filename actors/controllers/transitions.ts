@@ -12,9 +12,9 @@ export const TRANSITIONS_PER_ACTOR = 5;
 /**
  * The maximum number of objects per kind whose transitions are retained. The least recently changed is dropped first.
  */
-export const RINGS_MAX = 100_000;
+export const TRANSITION_HISTORIES_MAX = 100_000;
 
-export interface Transition {
+export interface ActorTransition {
   /** The time of the transition, in RFC 3339 format. */
   at: string;
   event: string;
@@ -32,7 +32,7 @@ export interface Transition {
 }
 
 /** The change that woke an actor. */
-export interface Change {
+export interface TriggeringChange {
   /** The resource of the changed object. */
   readonly resource: ResourceRef;
   readonly type: ChangeType;
@@ -41,7 +41,7 @@ export interface Change {
 }
 
 /** Descriptions of a change, the most informative first. */
-const NEWS: readonly { says: string; when: (change: Change) => boolean }[] = [
+const NEWS: readonly { says: string; when: (change: TriggeringChange) => boolean }[] = [
   { says: 'was deleted', when: ({ type }) => type === 'DELETED' },
   { says: 'was created', when: ({ type }) => type === 'ADDED' },
   { says: 'is being deleted', when: turned((object) => object.metadata?.deletionTimestamp !== undefined) },
@@ -78,7 +78,7 @@ function readyOf(object: WithStatus | undefined): number {
   return object?.status?.readyReplicas ?? object?.status?.numberReady ?? 0;
 }
 
-function turned(holds: (object: WithStatus) => boolean): (change: Change) => boolean {
+function turned(holds: (object: WithStatus) => boolean): (change: TriggeringChange) => boolean {
   return ({ object, previous }) => holds(object) && previous !== undefined && !holds(previous);
 }
 
@@ -94,7 +94,7 @@ function nameOf({ metadata }: KubeObject, key: string): string {
   return namespace === '' || key.startsWith(`${namespace}/`) ? name : `${namespace}/${name}`;
 }
 
-function causeOf(word: string, named: string, key: string): Required<Pick<Transition, 'cause' | 'about'>> {
+function causeOf(word: string, named: string, key: string): Required<Pick<ActorTransition, 'cause' | 'about'>> {
   const [resource = '', ...rest] = word.split('.');
   const group = rest.join('.');
   const kind = KINDS.find((one) => one.resource === resource && one.group === group);
@@ -104,7 +104,7 @@ function causeOf(word: string, named: string, key: string): Required<Pick<Transi
 }
 
 /** Interns a small set of strings as integer codes. */
-class Words {
+class StringTable {
   readonly #words: string[] = [''];
   readonly #max: number;
 
@@ -135,16 +135,16 @@ const SLOTS = 3;
  */
 const BITS = { state: 6, event: 3, news: 5, resource: 8 };
 
-export class Transitions {
+export class TransitionHistory {
   readonly #rings = new Map<string, (number | string)[]>();
-  readonly #states = new Words(BITS.state);
-  readonly #events = new Words(BITS.event);
-  readonly #resources = new Words(BITS.resource);
+  readonly #states = new StringTable(BITS.state);
+  readonly #events = new StringTable(BITS.event);
+  readonly #resources = new StringTable(BITS.resource);
 
   record(
     key: string,
     step: { atMs: number; event: string; from: string; to: string },
-    change: Change | undefined,
+    change: TriggeringChange | undefined,
   ): void {
     const news = change === undefined ? 0 : NEWS.findIndex(({ when }) => when(change)) + 1;
     let code = change === undefined ? 0 : this.#resources.code(wordOf(change.resource));
@@ -161,7 +161,7 @@ export class Transitions {
       key,
       kept.concat([Math.floor(step.atMs / 1000), code, change === undefined ? '' : nameOf(change.object, key)]),
     );
-    if (this.#rings.size > RINGS_MAX) this.#rings.delete(this.#rings.keys().next().value ?? '');
+    if (this.#rings.size > TRANSITION_HISTORIES_MAX) this.#rings.delete(this.#rings.keys().next().value ?? '');
   }
 
   /** Returns the target state of the object's last transition; '' if none is recorded. */
@@ -171,7 +171,7 @@ export class Transitions {
   }
 
   /** Returns the object's transitions, oldest first. */
-  of(key: string): Transition[] {
+  of(key: string): ActorTransition[] {
     const ring = this.#rings.get(key) ?? [];
     return Array.from({ length: ring.length / SLOTS }, (_, at) => {
       const [seconds, bits, name] = ring.slice(at * SLOTS) as [number, number, string];

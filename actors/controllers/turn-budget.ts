@@ -9,18 +9,18 @@ import { Slices } from '#src/base/slices.ts';
  * Returns true if work may still begin in this event-loop turn. If not, `resume` is called in a later turn; waiting
  * callers are served in order.
  */
-export type HasTime = (resume: () => void) => boolean;
+export type TurnBudget = (resume: () => void) => boolean;
 
 /** The budget of each thread, which is identified by its clock. */
-const budgets = new WeakMap<Clock, HasTime>();
+const budgets = new WeakMap<Clock, TurnBudget>();
 
-export function turnBudgetOf(clock: Clock): HasTime {
+export function eventLoopBudgetFor(clock: Clock): TurnBudget {
   const budget = budgets.get(clock) ?? createBudget(clock);
   budgets.set(clock, budget);
   return budget;
 }
 
-function createBudget(clock: Clock): HasTime {
+function createBudget(clock: Clock): TurnBudget {
   const slice = new Slices(clock, Infinity);
   /** Whether work has begun in this turn. */
   let hasBegun = false;

@@ -4,13 +4,13 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { type LabelMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { type Informers, NAMESPACE } from './informers.ts';
-import type { Change } from './transitions.ts';
+import { type Informers, NAMESPACE_INDEX } from './informers.ts';
+import type { TriggeringChange } from './transitions.ts';
 
 /** Calls `wake` with the keys of the objects that a change concerns; the change itself is passed for display. */
-export type Wake = (
+export type WakeSource = (
   informers: Informers,
-  wake: (key: string, change?: Change) => void,
+  wake: (key: string, change?: TriggeringChange) => void,
   kind: { kind: string; resource: ResourceRef },
 ) => void;
 
@@ -18,10 +18,10 @@ export type Wake = (
  * Wakes the owner of a changed object of this resource. For an object without an owner, it wakes the objects whose
  * selector matches it and that may adopt it.
  */
-export function owned(resource: ResourceRef): Wake {
+export function wakeOwnerOf(resource: ResourceRef): WakeSource {
   return (informers, wake, { kind, resource: own }) => {
     informers.whole(resource).onChange((type, object, previous) => {
-      const change: Change = { resource, type, object, previous };
+      const change: TriggeringChange = { resource, type, object, previous };
       const namespace = object.metadata?.namespace ?? '';
       for (const version of [object, previous]) {
         for (const owner of version?.metadata?.ownerReferences ?? [])
@@ -32,7 +32,7 @@ export function owned(resource: ResourceRef): Wake {
       const { ownerReferences, labels } = previous?.metadata ?? {};
       const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
       if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
-      for (const other of informers.whole<Selecting>(own).byIndex(NAMESPACE, namespace))
+      for (const other of informers.whole<Selecting>(own).byIndex(NAMESPACE_INDEX, namespace))
         if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectKey(other), change);
     });
   };
@@ -49,7 +49,10 @@ function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
 /**
  * When an object of this resource changes, wakes the object with the same key, or with the key that `keyOf` returns.
  */
-export function named(resource: ResourceRef, keyOf: (object: KubeObject) => string | undefined = objectKey): Wake {
+export function wakeByKey(
+  resource: ResourceRef,
+  keyOf: (object: KubeObject) => string | undefined = objectKey,
+): WakeSource {
   return (informers, wake) => {
     informers.whole(resource).onChange((type, object, previous) => {
       for (const version of [object, previous]) {

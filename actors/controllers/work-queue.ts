@@ -10,18 +10,18 @@ import { Slices } from '#src/base/slices.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { turnBudgetOf } from './turn-budget.ts';
+import { eventLoopBudgetFor } from './turn-budget.ts';
 
 /** The default number of keys that a queue handles concurrently. */
-export const WORKERS = 16;
+export const DEFAULT_QUEUE_WORKERS = 16;
 /** The minimum interval between two runs for the same key, so that a burst of changes causes one write. */
-export const WAVE_MS = 50;
+export const KEY_INTERVAL_MS = 50;
 /**
  * On a busy thread the key waits longer: this many times the work that the thread did while the key was handled, up to the
  * maximum. A rollout then writes fewer intermediate statuses and EndpointSlices, each of which would slow it down further.
  */
 const BUSY_WAVES = 4;
-export const WAVE_MS_MAX = 500;
+export const KEY_INTERVAL_MS_MAX = 500;
 /** The number of dequeued keys that may remain in the array before it is compacted. */
 const TAKEN_MAX = 1024;
 export const KEY_RETRY_MIN_MS = 100;
@@ -54,7 +54,7 @@ interface Key {
 }
 
 /** A FIFO queue of keys. */
-class Line {
+class KeyFifo {
   /**
    * The keys before `#next` are already dequeued. This avoids `shift`, which moves the whole of an array of 100,000
    * keys.
@@ -101,7 +101,7 @@ interface QueueSetup {
  * with back-off; a key that keeps failing is reported as a problem of the node.
  */
 export function createWorkQueue(setup: QueueSetup): WorkQueue {
-  const { clock, log, workers = WORKERS } = setup;
+  const { clock, log, workers = DEFAULT_QUEUE_WORKERS } = setup;
   const meters = createQueueMeters(setup.metrics, setup.name, clock);
   meters.depth(() => line.length);
   const problem: ProblemKind = {
@@ -111,11 +111,11 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     needsLeader: true,
   };
   const keys = new Map<string, Key>();
-  const line = new Line();
+  const line = new KeyFifo();
   let running = 0;
   let started = false;
   let run = 0;
-  const hasTime = turnBudgetOf(clock);
+  const hasTime = eventLoopBudgetFor(clock);
 
   const putInLine = (name: string, key: Key) => {
     key.state = 'waiting';
@@ -158,7 +158,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     const isDirty = key.state === 'runningDirty';
     if (error === undefined && key.failures > 0) log.problems.ended(problem, name);
     key.failures = error === undefined ? 0 : key.failures + 1;
-    let delayMs = Math.min(Math.max(WAVE_MS, BUSY_WAVES * busyMs), WAVE_MS_MAX);
+    let delayMs = Math.min(Math.max(KEY_INTERVAL_MS, BUSY_WAVES * busyMs), KEY_INTERVAL_MS_MAX);
     if (error !== undefined) {
       meters.retried();
       log.problems.failed(problem, messageOf(error), name);

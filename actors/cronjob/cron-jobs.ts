@@ -1,19 +1,19 @@
 /** The CronJob controller, which creates a Job at each scheduled time. `planCronJob` decides which Jobs are due. */
-import { owned } from '#actors/controllers/wakes.ts';
+import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import { formatZonedTime, isTimeZone, newestCronTime, nextCronTime } from '#src/api/cron-times.ts';
 import type { CronJob, Job, CronJobStatus } from '#src/api/objects/jobs.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER } from '#actors/controllers/informers.ts';
+import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
 import { type CronSchedule, parseCron } from '#src/api/cron.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import type { Note, Now, Plan } from '../plan.ts';
+import type { PlanContext, PlannedEvent, ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 
-export const SCHEDULED_AT = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
+export const SCHEDULED_AT_ANNOTATION = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
 /** The number of missed schedule times above which a warning Event is recorded. */
 const MISSED_MAX = 100;
 const SUCCESSFUL_KEPT = 3;
@@ -51,9 +51,12 @@ const CRON_JOB_STATES = {
   idle: { isSettled: true },
 } as const satisfies StateTable<Runs>;
 
-type CronJobPlan = Plan<CronJobIntent, keyof typeof CRON_JOB_STATES> & Runs;
+type CronJobPlan = ReconcilePlan<CronJobIntent, keyof typeof CRON_JOB_STATES> & Runs;
 
-export function planCronJob({ cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJobFacts, { nowMs }: Now): CronJobPlan {
+export function planCronJob(
+  { cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJobFacts,
+  { nowMs }: PlanContext,
+): CronJobPlan {
   const { spec } = cronJob;
   const running = jobs.filter((job) => endOf(job) === undefined && scheduledMsOf(job) !== undefined);
   const idle = {
@@ -92,12 +95,12 @@ export function planCronJob({ cronJob, jobs, isTaken, rescheduledMs = 0 }: CronJ
   return { ...later, state: 'acting', notes: warnings, intents };
 }
 
-const FORBIDDEN: Note = {
+const FORBIDDEN: PlannedEvent = {
   type: 'Normal',
   reason: 'JobAlreadyActive',
   message: 'Not starting job because prior execution is running and concurrency policy is Forbid',
 };
-const MANY_MISSED: Note = {
+const MANY_MISSED: PlannedEvent = {
   type: 'Warning',
   reason: 'TooManyMissedTimes',
   message: 'too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew',
@@ -105,7 +108,7 @@ const MANY_MISSED: Note = {
 
 type Schedule = { cron: CronSchedule; zone: string };
 
-function scheduleOf({ spec }: CronJob): Schedule | { refusal: Note } {
+function scheduleOf({ spec }: CronJob): Schedule | { refusal: PlannedEvent } {
   const zone = spec?.timeZone ?? 'UTC';
   const refuse = (reason: string, message: string) => ({ refusal: { type: 'Warning' as const, reason, message } });
   if (!isTimeZone(zone)) return refuse('UnknownTimeZone', `invalid timeZone: ${JSON.stringify(zone)}`);
@@ -147,7 +150,7 @@ function jobFor(cronJob: CronJob, atMs: number, zone: string): Job {
       name: `${name}-${Math.floor(atMs / 60_000)}`,
       namespace,
       ...(metadata?.labels === undefined ? {} : { labels: { ...metadata.labels } }),
-      annotations: { ...metadata?.annotations, [SCHEDULED_AT]: formatZonedTime(atMs, zone) },
+      annotations: { ...metadata?.annotations, [SCHEDULED_AT_ANNOTATION]: formatZonedTime(atMs, zone) },
       ownerReferences: [controllerReference({ ...cronJob, apiVersion: 'batch/v1', kind: 'CronJob' })],
     },
     ...(spec === undefined ? {} : { spec }),
@@ -156,7 +159,7 @@ function jobFor(cronJob: CronJob, atMs: number, zone: string): Job {
 
 /** Returns the scheduled time of a Job; undefined for a Job that a user created manually from the CronJob. */
 function scheduledMsOf({ metadata }: Job): number | undefined {
-  return Date.parse(metadata.annotations?.[SCHEDULED_AT] ?? '') || undefined;
+  return Date.parse(metadata.annotations?.[SCHEDULED_AT_ANNOTATION] ?? '') || undefined;
 }
 
 function endOf({ status }: Job): 'Complete' | 'Failed' | undefined {
@@ -169,8 +172,8 @@ function endOf({ status }: Job): 'Complete' | 'Failed' | undefined {
 function statusOf(
   { status: before = {}, metadata }: CronJob,
   { jobs, running, nowMs }: { jobs: readonly Job[]; running: readonly Job[]; nowMs: number },
-): { status: CronJobStatus; notes: Note[] } {
-  const notes: Note[] = [];
+): { status: CronJobStatus; notes: PlannedEvent[] } {
+  const notes: PlannedEvent[] = [];
   for (const { name = '', uid } of before.active ?? []) {
     const job = jobs.find(({ metadata }) => metadata.uid === uid);
     const end = job === undefined ? undefined : endOf(job);
@@ -230,7 +233,7 @@ function surplusOf({ spec }: CronJob, jobs: readonly Job[], nowMs: number): Job[
   ];
 }
 
-export const cronJobs: Controller = {
+export const cronJobController: Controller = {
   reads: [CRON_JOBS, JOBS],
   host(context) {
     const rescheduled = new Map<string | undefined, number>();
@@ -251,12 +254,12 @@ const controllerOf = (rescheduled: ReadonlyMap<string | undefined, number>) =>
     resource: CRON_JOBS,
     component: 'cronjob-controller',
     reads: [JOBS],
-    wakes: [owned(JOBS)],
+    wakes: [wakeOwnerOf(JOBS)],
     observe(cronJob, informers) {
       const jobs = informers.whole<Job>(JOBS);
       return {
         cronJob,
-        jobs: jobs.byIndex(CONTROLLER, cronJob.metadata.uid ?? ''),
+        jobs: jobs.byIndex(CONTROLLER_INDEX, cronJob.metadata.uid ?? ''),
         isTaken: (name) => jobs.get(cronJob.metadata.namespace, name) !== undefined,
         rescheduledMs: rescheduled.get(cronJob.metadata.uid),
       };

@@ -1,23 +1,31 @@
 /** The DaemonSet controller, which runs a Pod on every eligible node. `planDaemonSet` makes the decisions. */
-import { owned, type Wake } from '#actors/controllers/wakes.ts';
-import { podOf, targetOf, type Place } from '#actors/daemonset/pod.ts';
+import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
+import { buildDaemonPod, targetNodeNameOf, type DaemonPodTarget } from '#actors/daemonset/pod.ts';
 import { resolvePercent } from '#src/api/int-or-string.ts';
 import { controllerReference, deepEqual, controllerOf } from '#src/api/object.ts';
 import type { DaemonSet, ControllerRevision, DaemonSetStatus } from '#src/api/objects/workloads.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER } from '#actors/controllers/informers.ts';
-import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
+import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { buildPodMetadataPatch, createPods, deletePods } from '#actors/controllers/pod-writes.ts';
 import { CONTROLLER_REVISIONS, DAEMON_SETS, PODS } from '#src/api/resources.ts';
-import { revisionPerformers, revisionsFor } from '#actors/controllers/revisions.ts';
+import { observeRevisions, revisionPerformers } from '#actors/controllers/revisions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Now, Plan } from '../plan.ts';
+import type { PlanContext, ReconcilePlan } from '../plan.ts';
 import { availability, isEnding, isReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { BURST_PODS, positive } from '../replicaset/plan.ts';
+import { BURST_PODS_MAX, countUnlessZero } from '../replicaset/plan.ts';
 import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
-import { isAvailable, isOf, spotsOf, tend, type Changes, type Spot, type Work } from './places.ts';
+import {
+  isDaemonPodAvailable,
+  hasCurrentRevision,
+  groupDaemonPodsByNode,
+  planDaemonPodsOnNode,
+  type DaemonPodChanges,
+  type DaemonNode,
+  type DaemonSetPlanContext,
+} from './places.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { StateTable } from '../life.ts';
 
@@ -34,7 +42,7 @@ export const DAEMON_SET_STATES = {
 
 type DaemonSetState = keyof typeof DAEMON_SET_STATES;
 
-export interface DaemonSetFacts extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
+export interface DaemonSetInput extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
   readonly daemonSet: DaemonSet;
   /** The Pods that the DaemonSet controls, and the Pods of its namespace that have no controller. */
   readonly pods: readonly Pod[];
@@ -45,9 +53,9 @@ type DaemonSetIntent =
   | RevisionIntent
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
   | { readonly kind: 'deletePods'; readonly pods: readonly Pod[] }
-  | { readonly kind: 'createPods'; readonly hash: string; readonly places: readonly Place[] };
+  | { readonly kind: 'createPods'; readonly hash: string; readonly places: readonly DaemonPodTarget[] };
 
-export interface DaemonSetPlan extends Plan<DaemonSetIntent, DaemonSetState> {
+export interface DaemonSetPlan extends ReconcilePlan<DaemonSetIntent, DaemonSetState> {
   /** The number of nodes whose Pod is missing, unavailable, or not of the newest template. */
   readonly behind: number;
 }
@@ -63,7 +71,7 @@ const NOTHING_SCHEDULED: DaemonSetStatus = {
  * Plans a DaemonSet: one Pod of the current template on each eligible node, and the revision history. Pure.
  * After kubernetes/pkg/controller/daemon, 1.36.
  */
-export function planDaemonSet(facts: DaemonSetFacts, { nowMs }: Now): DaemonSetPlan {
+export function planDaemonSet(facts: DaemonSetInput, { nowMs }: PlanContext): DaemonSetPlan {
   const { daemonSet, revisions, isTaken } = facts;
   // The garbage collector deletes the Pods and the history.
   if (daemonSet.metadata.deletionTimestamp !== undefined) return { state: 'deleting', behind: 0, intents: [] };
@@ -84,9 +92,12 @@ export function planDaemonSet(facts: DaemonSetFacts, { nowMs }: Now): DaemonSetP
     return { state: 'claiming', behind: 0, intents: [{ kind: 'claimPods', adopt, disown }] };
 
   const hash = newest.metadata.labels?.[REVISION_HASH_LABEL] ?? '';
-  const work: Work = { daemonSet, hash, nowMs };
-  const { spots, stranded } = spotsOf(daemonSet, facts.nodes, owned);
-  const needs = [{ remove: stranded, create: [] }, ...spots.map((spot): Changes => tend(work, spot))];
+  const work: DaemonSetPlanContext = { daemonSet, hash, nowMs };
+  const { spots, stranded } = groupDaemonPodsByNode(daemonSet, facts.nodes, owned);
+  const needs = [
+    { remove: stranded, create: [] },
+    ...spots.map((spot): DaemonPodChanges => planDaemonPodsOnNode(work, spot)),
+  ];
   const { minReadySeconds = 0, revisionHistoryLimit, updateStrategy } = daemonSet.spec ?? {};
   const wakes = [
     ...needs.map(({ waitMs }) => waitMs),
@@ -112,7 +123,7 @@ export function planDaemonSet(facts: DaemonSetFacts, { nowMs }: Now): DaemonSetP
   return { ...common, state: common.behind > 0 ? 'waiting' : 'idle', intents: [] };
 }
 
-function claimOf({ daemonSet, pods }: DaemonSetFacts): { owned: Pod[]; adopt: Pod[]; disown: Pod[] } {
+function claimOf({ daemonSet, pods }: DaemonSetInput): { owned: Pod[]; adopt: Pod[]; disown: Pod[] } {
   const matcher = labelSelectorMatcher(daemonSet.spec?.selector);
   const mine = pods.filter((pod) => controllerOf(pod)?.uid === daemonSet.metadata.uid);
   return {
@@ -125,9 +136,9 @@ function claimOf({ daemonSet, pods }: DaemonSetFacts): { owned: Pod[]; adopt: Po
 }
 
 /** Turns the changes into intents. Deletions come before creations. */
-function intentsOf(hash: string, changes: readonly Changes[]): DaemonSetIntent[] {
-  const pods = changes.flatMap(({ remove }) => remove).slice(0, BURST_PODS);
-  const places = changes.flatMap(({ create }) => create).slice(0, BURST_PODS);
+function intentsOf(hash: string, changes: readonly DaemonPodChanges[]): DaemonSetIntent[] {
+  const pods = changes.flatMap(({ remove }) => remove).slice(0, BURST_PODS_MAX);
+  const places = changes.flatMap(({ create }) => create).slice(0, BURST_PODS_MAX);
   return [
     ...(pods.length > 0 ? [{ kind: 'deletePods' as const, pods }] : []),
     ...(places.length > 0 ? [{ kind: 'createPods' as const, hash, places }] : []),
@@ -135,10 +146,10 @@ function intentsOf(hash: string, changes: readonly Changes[]): DaemonSetIntent[]
 }
 
 /** Computes the DaemonSet's status. Each node counts once, by its oldest Pod. */
-function statusOf(work: Work, spots: readonly Spot[]): DaemonSetStatus {
+function statusOf(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): DaemonSetStatus {
   const wanted = spots.filter(({ isWanted }) => isWanted);
   const first = wanted.flatMap(({ pods }) => pods.slice(0, 1));
-  const available = first.filter((pod) => isAvailable(work, pod)).length;
+  const available = first.filter((pod) => isDaemonPodAvailable(work, pod)).length;
   const { generation = 0 } = work.daemonSet.metadata;
   const { conditions } = work.daemonSet.status ?? {};
   return {
@@ -146,10 +157,10 @@ function statusOf(work: Work, spots: readonly Spot[]): DaemonSetStatus {
     numberMisscheduled: spots.filter(({ isWanted, pods }) => !isWanted && pods.length > 0).length,
     desiredNumberScheduled: wanted.length,
     numberReady: first.filter(isReady).length,
-    ...positive('observedGeneration', generation),
-    ...positive('updatedNumberScheduled', first.filter(isOf(work)).length),
-    ...positive('numberAvailable', available),
-    ...positive('numberUnavailable', wanted.length - available),
+    ...countUnlessZero('observedGeneration', generation),
+    ...countUnlessZero('updatedNumberScheduled', first.filter(hasCurrentRevision(work)).length),
+    ...countUnlessZero('numberAvailable', available),
+    ...countUnlessZero('numberUnavailable', wanted.length - available),
     ...(conditions === undefined ? {} : { conditions }),
   };
 }
@@ -157,9 +168,9 @@ function statusOf(work: Work, spots: readonly Spot[]): DaemonSetStatus {
 /**
  * Chooses the Pods of an old template that are replaced next. After rollingUpdate of kubernetes/pkg/controller/daemon,
  * 1.36.
- * `tend` creates the replacements of the Pods that are deleted here.
+ * `planDaemonPodsOnNode` creates the replacements of the Pods that are deleted here.
  */
-function rollOut(work: Work, spots: readonly Spot[]): Changes {
+function rollOut(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): DaemonPodChanges {
   const { type, rollingUpdate } = work.daemonSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return { remove: [], create: [] };
   const wanted = spots.filter(({ isWanted }) => isWanted).length;
@@ -175,15 +186,15 @@ function rollOut(work: Work, spots: readonly Spot[]): Changes {
  * Replaces Pods so that at most `maxUnavailable` nodes have no available Pod. Pods that are unavailable anyway do not wait for
  * others.
  */
-function replace(work: Work, spots: readonly Spot[], maxUnavailable: number): Changes {
+function replace(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxUnavailable: number): DaemonPodChanges {
   const unavailable: Pod[] = [];
   const candidates: Pod[] = [];
   let missing = 0;
   for (const spot of spots) {
     const { old, current, isPlain } = pairOf(work, spot);
     if (!isPlain || (old === undefined) === (current === undefined)) missing += 1;
-    else if (old === undefined) missing += current !== undefined && isAvailable(work, current) ? 0 : 1;
-    else if (isAvailable(work, old)) candidates.push(old);
+    else if (old === undefined) missing += current !== undefined && isDaemonPodAvailable(work, current) ? 0 : 1;
+    else if (isDaemonPodAvailable(work, old)) candidates.push(old);
     else {
       unavailable.push(old);
       missing += 1;
@@ -193,9 +204,9 @@ function replace(work: Work, spots: readonly Spot[], maxUnavailable: number): Ch
 }
 
 /** Rolls out by creating the new Pod before deleting the old one, on at most `maxSurge` nodes at a time. */
-function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
-  const unavailable: Place[] = [];
-  const candidates: Place[] = [];
+function surge(work: DaemonSetPlanContext, spots: readonly DaemonNode[], maxSurge: number): DaemonPodChanges {
+  const unavailable: DaemonPodTarget[] = [];
+  const candidates: DaemonPodTarget[] = [];
   const remove: Pod[] = [];
   let surging = 0;
   for (const spot of spots) {
@@ -204,9 +215,9 @@ function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
     if (!isPlain) surging += 1;
     else if (old === undefined) continue;
     else if (current !== undefined) {
-      if (isAvailable(work, current)) remove.push(old);
+      if (isDaemonPodAvailable(work, current)) remove.push(old);
       else surging += 1;
-    } else if (spot.isWanted) (isAvailable(work, old) ? candidates : unavailable).push(place);
+    } else if (spot.isWanted) (isDaemonPodAvailable(work, old) ? candidates : unavailable).push(place);
     // The new template excludes this node, so the old Pod gets no replacement.
     else remove.push(old);
   }
@@ -214,12 +225,15 @@ function surge(work: Work, spots: readonly Spot[], maxSurge: number): Changes {
 }
 
 /**
- * Returns a node's old and current Pod. `isPlain` is true if there is at most one of each; otherwise `tend` must remove
+ * Returns a node's old and current Pod. `isPlain` is true if there is at most one of each; otherwise `planDaemonPodsOnNode` must remove
  * the extra Pods first.
  */
-function pairOf(work: Work, { pods }: Spot): { old?: Pod | undefined; current?: Pod | undefined; isPlain: boolean } {
+function pairOf(
+  work: DaemonSetPlanContext,
+  { pods }: DaemonNode,
+): { old?: Pod | undefined; current?: Pod | undefined; isPlain: boolean } {
   const present = pods.filter((pod) => !isEnding(pod));
-  const current = present.filter(isOf(work));
+  const current = present.filter(hasCurrentRevision(work));
   const old = present.filter((pod) => !current.includes(pod));
   return { old: old[0], current: current[0], isPlain: current.length <= 1 && old.length <= 1 };
 }
@@ -230,7 +244,7 @@ const HEAD = { apiVersion: 'apps/v1', kind: 'DaemonSet' };
  * Wakes all DaemonSets when a node changes, since any of them may gain or lose a Pod there. Node status updates are
  * frequent and irrelevant, so they are ignored.
  */
-const nodesThatChange: Wake = (informers, wake, { resource }) => {
+const nodesThatChange: WakeSource = (informers, wake, { resource }) => {
   informers.nodes.onChange((type, { metadata, spec }, previous) => {
     const isSame =
       type !== 'DELETED' &&
@@ -241,20 +255,20 @@ const nodesThatChange: Wake = (informers, wake, { resource }) => {
   });
 };
 
-export const daemonSets = defineController<DaemonSet, DaemonSetFacts, DaemonSetPlan, DaemonSetIntent>({
+export const daemonSetController = defineController<DaemonSet, DaemonSetInput, DaemonSetPlan, DaemonSetIntent>({
   ...HEAD,
   resource: DAEMON_SETS,
   component: 'daemonset-controller',
   reads: [CONTROLLER_REVISIONS],
-  wakes: [owned(PODS), owned(CONTROLLER_REVISIONS), nodesThatChange],
+  wakes: [wakeOwnerOf(PODS), wakeOwnerOf(CONTROLLER_REVISIONS), nodesThatChange],
   observe: (daemonSet, informers) => ({
     daemonSet,
     pods: [
-      ...informers.pods.byIndex(CONTROLLER, daemonSet.metadata.uid ?? ''),
-      ...informers.pods.byIndex(CONTROLLER, `orphan/${daemonSet.metadata.namespace ?? ''}`),
+      ...informers.pods.byIndex(CONTROLLER_INDEX, daemonSet.metadata.uid ?? ''),
+      ...informers.pods.byIndex(CONTROLLER_INDEX, `orphan/${daemonSet.metadata.namespace ?? ''}`),
     ],
     nodes: informers.nodes.list(),
-    ...revisionsFor(daemonSet, informers),
+    ...observeRevisions(daemonSet, informers),
   }),
   plan: planDaemonSet,
   life: DAEMON_SET_STATES,
@@ -263,19 +277,19 @@ export const daemonSets = defineController<DaemonSet, DaemonSetFacts, DaemonSetP
     async claimPods({ adopt, disown }, act) {
       const owner = controllerReference({ ...act.object, ...HEAD });
       await act.write([
-        ...adopt.map((pod) => patchOf(pod, { ownerReferences: [owner] })),
-        ...disown.map((pod) => patchOf(pod, { ownerReferences: [{ $patch: 'delete', uid: owner.uid }] })),
+        ...adopt.map((pod) => buildPodMetadataPatch(pod, { ownerReferences: [owner] })),
+        ...disown.map((pod) => buildPodMetadataPatch(pod, { ownerReferences: [{ $patch: 'delete', uid: owner.uid }] })),
       ]);
     },
     createPods: ({ hash, places }, act) =>
       createPods(
         act,
-        places.map((place) => podOf(act.object, hash, place)),
+        places.map((place) => buildDaemonPod(act.object, hash, place)),
       ),
     async deletePods({ pods }, act) {
       for (const pod of pods) {
         const { status, metadata } = pod;
-        const where = `daemon pod ${metadata.namespace ?? ''}/${metadata.name ?? ''} on node ${targetOf(pod) ?? ''}`;
+        const where = `daemon pod ${metadata.namespace ?? ''}/${metadata.name ?? ''} on node ${targetNodeNameOf(pod) ?? ''}`;
         if (status?.phase === 'Failed') {
           const message = `Found failed ${where}, will try to kill it`;
           act.note({ type: 'Warning', reason: 'FailedDaemonPod', message });

@@ -10,7 +10,7 @@ import type { DaemonSet } from '#src/api/objects/workloads.ts';
 import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { earlierEndsOf, targetOf, tolerationsOf, type Place } from './pod.ts';
+import { earlierExitCountOf, targetNodeNameOf, daemonPodTolerations, type DaemonPodTarget } from './pod.ts';
 
 /** The back-off after the second consecutive Pod termination on a node. It doubles from there. */
 const BACKOFF_MS = 1_000;
@@ -18,7 +18,7 @@ const BACKOFF_MS_MAX = 900_000;
 /** The back-off is reset for a daemon that ran this long. */
 const BACKOFF_FORGOTTEN_MS = 2 * BACKOFF_MS_MAX;
 
-export interface Spot {
+export interface DaemonNode {
   readonly name: string;
   /** True if the node should run a Pod of the DaemonSet. */
   readonly isWanted: boolean;
@@ -28,16 +28,16 @@ export interface Spot {
   readonly pods: readonly Pod[];
 }
 
-export interface Work {
+export interface DaemonSetPlanContext {
   readonly daemonSet: DaemonSet;
   /** The hash of the current template. */
   readonly hash: string;
   readonly nowMs: number;
 }
 
-export interface Changes {
+export interface DaemonPodChanges {
   readonly remove: readonly Pod[];
-  readonly create: readonly Place[];
+  readonly create: readonly DaemonPodTarget[];
   /** The time until a terminated Pod may be replaced. */
   readonly waitMs?: number | undefined;
 }
@@ -46,20 +46,20 @@ export interface Changes {
  * Groups the Pods by node. `stranded` holds the Pods that wait for a deleted node, since no other controller would
  * delete them.
  */
-export function spotsOf(
+export function groupDaemonPodsByNode(
   { spec }: DaemonSet,
   nodes: readonly Node[],
   pods: readonly Pod[],
-): { spots: Spot[]; stranded: Pod[] } {
+): { spots: DaemonNode[]; stranded: Pod[] } {
   // Ignore terminated Pods that are being deleted: they belong to the garbage collector or wait for a finalizer.
   const present = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined || !hasEnded(pod));
-  const byNode = Map.groupBy(present, targetOf);
+  const byNode = Map.groupBy(present, targetNodeNameOf);
   const template = spec?.template.spec;
   const probe: Pod = {
     metadata: {},
-    spec: { ...template, containers: [], tolerations: template === undefined ? [] : tolerationsOf(template) },
+    spec: { ...template, containers: [], tolerations: template === undefined ? [] : daemonPodTolerations(template) },
   };
-  const spots = nodes.map((node): Spot => {
+  const spots = nodes.map((node): DaemonNode => {
     const name = node.metadata.name ?? '';
     const isNamed = (template?.nodeName ?? '') === '' || template?.nodeName === name;
     const isSelected = isNamed && matchesNodeSelection(probe, node);
@@ -76,7 +76,7 @@ export function spotsOf(
   });
   const names = new Set<string | undefined>([undefined, ...spots.map(({ name }) => name)]);
   const stranded = present.filter(
-    (pod) => (pod.spec?.nodeName ?? '') === '' && !isEnding(pod) && !names.has(targetOf(pod)),
+    (pod) => (pod.spec?.nodeName ?? '') === '' && !isEnding(pod) && !names.has(targetNodeNameOf(pod)),
   );
   return { spots: spots.toSorted((a, b) => (a.name < b.name ? -1 : 1)), stranded };
 }
@@ -85,7 +85,7 @@ export function spotsOf(
  * Computes the Pods to create and delete on one node. A node has one Pod if it should run one, none if it may not, and
  * two during a rollout with maxSurge.
  */
-export function tend(work: Work, spot: Spot): Changes {
+export function planDaemonPodsOnNode(work: DaemonSetPlanContext, spot: DaemonNode): DaemonPodChanges {
   const { pods, isWanted, mayStay, name } = spot;
   const present = pods.filter((pod) => !isEnding(pod));
   if (!mayStay) return { remove: present, create: [] };
@@ -94,14 +94,15 @@ export function tend(work: Work, spot: Spot): Changes {
   const waits = ended.map((pod) => remainingBackoffMs(work, pod));
   const isWaiting = waits.some((ms) => ms > 0);
   const due = ended.filter((_, at) => waits[at] === 0);
-  const surplus = surges(work.daemonSet) ? surplusOfSurge(work, running) : running.slice(1);
+  const surplus = usesMaxSurge(work.daemonSet) ? surplusOfSurge(work, running) : running.slice(1);
   const changes = {
     remove: [...due, ...surplus],
     waitMs: isWaiting ? Math.min(...waits.filter((ms) => ms > 0)) : undefined,
   };
-  const isMissing = running.length === 0 || (due.some(isOf(work)) && !running.some(isOf(work)));
+  const isMissing =
+    running.length === 0 || (due.some(hasCurrentRevision(work)) && !running.some(hasCurrentRevision(work)));
   // Without maxSurge, the old Pod must be gone before the new one is created.
-  const hasRoom = surges(work.daemonSet) || pods.length === due.length;
+  const hasRoom = usesMaxSurge(work.daemonSet) || pods.length === due.length;
   if (!isWanted || !isMissing || isWaiting || !hasRoom) return { ...changes, create: [] };
   const earlierEnds = due.length === 0 ? 0 : 1 + Math.max(...due.map((pod) => countedEnds(work, pod)));
   return { ...changes, create: [{ node: name, earlierEnds }] };
@@ -111,30 +112,31 @@ export function tend(work: Work, spot: Spot): Changes {
  * Returns a node's surplus Pods during a surge. The oldest Pod of each revision remains; the old revision's only while
  * it is available and the new one is not.
  */
-function surplusOfSurge(work: Work, running: readonly Pod[]): Pod[] {
-  const isNew = isOf(work);
+function surplusOfSurge(work: DaemonSetPlanContext, running: readonly Pod[]): Pod[] {
+  const isNew = hasCurrentRevision(work);
   const [newest, ...moreNew] = running.filter(isNew);
   const [old, ...moreOld] = running.filter((pod) => !isNew(pod));
   const surplus = [...moreNew, ...moreOld];
-  if (newest !== undefined && old !== undefined && (!isReady(old) || isAvailable(work, newest))) surplus.push(old);
+  if (newest !== undefined && old !== undefined && (!isReady(old) || isDaemonPodAvailable(work, newest)))
+    surplus.push(old);
   return surplus;
 }
 
-export function surges({ spec }: DaemonSet): boolean {
+export function usesMaxSurge({ spec }: DaemonSet): boolean {
   const { type, rollingUpdate } = spec?.updateStrategy ?? {};
   return type !== 'OnDelete' && (resolvePercent(rollingUpdate?.maxSurge ?? 0, 1, 'up') ?? 0) > 0;
 }
 
-export function isOf({ hash }: Pick<Work, 'hash'>): (pod: Pod) => boolean {
+export function hasCurrentRevision({ hash }: Pick<DaemonSetPlanContext, 'hash'>): (pod: Pod) => boolean {
   return ({ metadata }) => metadata.labels?.[REVISION_HASH_LABEL] === hash;
 }
 
-export function isAvailable({ daemonSet, nowMs }: Work, pod: Pod): boolean {
+export function isDaemonPodAvailable({ daemonSet, nowMs }: DaemonSetPlanContext, pod: Pod): boolean {
   return isAvailableFor(pod, daemonSet.spec?.minReadySeconds, nowMs);
 }
 
 /** The back-off counts from the creation of the Pod, so a Pod that ran for long enough is replaced at once. */
-function remainingBackoffMs(work: Work, pod: Pod): number {
+function remainingBackoffMs(work: DaemonSetPlanContext, pod: Pod): number {
   const ends = countedEnds(work, pod);
   if (ends === 0) return 0;
   const wholeMs = backoffMs({ firstMs: BACKOFF_MS, maxMs: BACKOFF_MS_MAX }, ends);
@@ -142,11 +144,11 @@ function remainingBackoffMs(work: Work, pod: Pod): number {
 }
 
 /** Returns the number of consecutive Pod terminations on the node. A new template resets the count. */
-function countedEnds(work: Work, pod: Pod): number {
-  return isOf(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierEndsOf(pod) : 0;
+function countedEnds(work: DaemonSetPlanContext, pod: Pod): number {
+  return hasCurrentRevision(work)(pod) && ageMs(work, pod) < BACKOFF_FORGOTTEN_MS ? earlierExitCountOf(pod) : 0;
 }
 
-function ageMs({ nowMs }: Work, { metadata }: Pod): number {
+function ageMs({ nowMs }: DaemonSetPlanContext, { metadata }: Pod): number {
   return nowMs - (Date.parse(metadata.creationTimestamp ?? '') || 0);
 }
 

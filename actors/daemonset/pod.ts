@@ -9,7 +9,7 @@ import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
  * The annotation that counts the earlier terminated Pods of this node and revision, so that a new leader continues the
  * back-off.
  */
-export const EARLIER_ENDS = 'kontiki/earlier-ends';
+export const EARLIER_EXITS_ANNOTATION = 'kontiki/earlier-ends';
 const TEMPLATE_GENERATION = 'pod-template-generation';
 const TEMPLATE_GENERATION_COUNT = 'deprecated.daemonset.template.generation';
 const NODE_NAME = 'metadata.name';
@@ -26,12 +26,12 @@ const TOLERATED: readonly [name: string, effect: string][] = [
 /** Additional tolerations for hostNetwork Pods, since such a Pod may be the one that sets up the Pod network. */
 const TOLERATED_ON_HOST_NETWORK: typeof TOLERATED = [['network-unavailable', 'NoSchedule']];
 
-export interface Place {
+export interface DaemonPodTarget {
   readonly node: string;
   readonly earlierEnds: number;
 }
 
-export function podOf(daemonSet: DaemonSet, hash: string, { node, earlierEnds }: Place): Pod {
+export function buildDaemonPod(daemonSet: DaemonSet, hash: string, { node, earlierEnds }: DaemonPodTarget): Pod {
   const pod = podFromTemplate({ ...daemonSet, apiVersion: 'apps/v1', kind: 'DaemonSet' }, daemonSet.spec?.template);
   const generation = daemonSet.metadata.annotations?.[TEMPLATE_GENERATION_COUNT];
   pod.metadata.labels = {
@@ -39,9 +39,10 @@ export function podOf(daemonSet: DaemonSet, hash: string, { node, earlierEnds }:
     [REVISION_HASH_LABEL]: hash,
     ...(generation === undefined ? {} : { [TEMPLATE_GENERATION]: generation }),
   };
-  if (earlierEnds > 0) pod.metadata.annotations = { ...pod.metadata.annotations, [EARLIER_ENDS]: String(earlierEnds) };
+  if (earlierEnds > 0)
+    pod.metadata.annotations = { ...pod.metadata.annotations, [EARLIER_EXITS_ANNOTATION]: String(earlierEnds) };
   if (pod.spec === undefined) return pod;
-  pod.spec.tolerations = tolerationsOf(pod.spec);
+  pod.spec.tolerations = daemonPodTolerations(pod.spec);
   // This term replaces the template's node affinity terms, which the node is known to satisfy.
   const term = { matchFields: [{ key: NODE_NAME, operator: 'In', values: [node] }] };
   pod.spec.affinity = {
@@ -54,7 +55,7 @@ export function podOf(daemonSet: DaemonSet, hash: string, { node, earlierEnds }:
   return pod;
 }
 
-export function tolerationsOf({ tolerations = [], hostNetwork }: PodSpec): Toleration[] {
+export function daemonPodTolerations({ tolerations = [], hostNetwork }: PodSpec): Toleration[] {
   const own = [...TOLERATED, ...(hostNetwork === true ? TOLERATED_ON_HOST_NETWORK : [])].map(([name, effect]) => ({
     key: `node.kubernetes.io/${name}`,
     operator: 'Exists',
@@ -69,7 +70,7 @@ export function tolerationsOf({ tolerations = [], hostNetwork }: PodSpec): Toler
 }
 
 /** The node on which the Pod runs or is meant to run; undefined for a Pod that may run on any node. */
-export function targetOf({ spec }: Pod): string | undefined {
+export function targetNodeNameOf({ spec }: Pod): string | undefined {
   if ((spec?.nodeName ?? '') !== '') return spec?.nodeName;
   const terms = spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
   for (const { matchFields = [] } of terms) {
@@ -79,7 +80,7 @@ export function targetOf({ spec }: Pod): string | undefined {
   return undefined;
 }
 
-export function earlierEndsOf({ metadata }: Pod): number {
-  const count = Number(metadata.annotations?.[EARLIER_ENDS] ?? 0);
+export function earlierExitCountOf({ metadata }: Pod): number {
+  const count = Number(metadata.annotations?.[EARLIER_EXITS_ANNOTATION] ?? 0);
   return Number.isSafeInteger(count) && count > 0 ? count : 0;
 }

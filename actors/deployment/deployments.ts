@@ -1,8 +1,8 @@
 /** The Deployment controller, which maintains a ReplicaSet for each template. The decisions are in life.ts. */
-import type { Act } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/acts.ts';
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER } from '#actors/controllers/informers.ts';
-import { owned, type Wake } from '#actors/controllers/wakes.ts';
+import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
 import { sizeAnnotations } from '#actors/deployment/sizes.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, controllerReference } from '#src/api/object.ts';
@@ -11,7 +11,7 @@ import { DEPLOYMENTS, REPLICA_SETS } from '#src/api/resources.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
-import { deploymentFacts, type DeploymentInput } from './facts.ts';
+import { type DeploymentInput, observeDeployment } from './facts.ts';
 import { type DeploymentIntent, deploymentMachine } from './life.ts';
 
 const HEAD = { apiVersion: 'apps/v1', kind: 'Deployment' };
@@ -20,7 +20,7 @@ const HEAD = { apiVersion: 'apps/v1', kind: 'Deployment' };
  * Wakes a Deployment when one of its Pods terminates. The Recreate strategy waits for the last old Pod; other
  * strategies read only the statuses of ReplicaSets.
  */
-const podsThatEnd: Wake = (informers, wake) => {
+const podsThatEnd: WakeSource = (informers, wake) => {
   informers.pods.onChange((type, pod) => {
     const owner = controllerOf(pod);
     if (type === 'ADDED' || owner?.kind !== 'ReplicaSet') return;
@@ -33,26 +33,26 @@ const podsThatEnd: Wake = (informers, wake) => {
   });
 };
 
-export const deployments = defineMachineController<Deployment, DeploymentInput, DeploymentIntent>({
+export const deploymentController = defineMachineController<Deployment, DeploymentInput, DeploymentIntent>({
   ...HEAD,
   resource: DEPLOYMENTS,
   component: 'deployment-controller',
-  wakes: [owned(REPLICA_SETS), podsThatEnd],
+  wakes: [wakeOwnerOf(REPLICA_SETS), podsThatEnd],
   observe(deployment, informers) {
     const { uid = '', namespace = '' } = deployment.metadata;
-    const replicaSets = informers.replicaSets.byIndex(CONTROLLER, uid);
+    const replicaSets = informers.replicaSets.byIndex(CONTROLLER_INDEX, uid);
     const waitsForPods = deployment.spec?.strategy?.type === 'Recreate';
     return {
       deployment,
       replicaSets,
-      orphans: informers.replicaSets.byIndex(CONTROLLER, `orphan/${namespace}`),
+      orphans: informers.replicaSets.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
       pods: waitsForPods
-        ? replicaSets.flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER, metadata.uid ?? ''))
+        ? replicaSets.flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER_INDEX, metadata.uid ?? ''))
         : [],
       isTaken: (name) => informers.replicaSets.get(namespace, name) !== undefined,
     };
   },
-  facts: deploymentFacts,
+  facts: observeDeployment,
   machine: deploymentMachine,
   perform: {
     async claimReplicaSets({ adopt, release }, act) {
@@ -106,12 +106,20 @@ export const deployments = defineMachineController<Deployment, DeploymentInput, 
 });
 
 /** Builds a patch of one of the Deployment's ReplicaSets. */
-function patch(act: Act<Deployment>, name: string, body: object, type: 'merge' | 'strategic' = 'merge'): Write {
+function patch(
+  act: IntentContext<Deployment>,
+  name: string,
+  body: object,
+  type: 'merge' | 'strategic' = 'merge',
+): Write {
   const { namespace = '' } = act.object.metadata;
   return { verb: 'patch', resource: REPLICA_SETS, namespace, name, patch: { type, body } };
 }
 
-function noteScaled(act: Act<Deployment>, { name, from, to }: { name: string; from: number; to: number }): void {
+function noteScaled(
+  act: IntentContext<Deployment>,
+  { name, from, to }: { name: string; from: number; to: number },
+): void {
   if (from === to) return;
   const message = `Scaled ${to > from ? 'up' : 'down'} replica set ${name} from ${from} to ${to}`;
   act.note({ type: 'Normal', reason: 'ScalingReplicaSet', message });

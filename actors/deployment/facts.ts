@@ -7,10 +7,15 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, DeploymentStatus, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Now, Observation } from '../plan.ts';
-import { type AnnotateStep, annotations, makeReplicaSet, newReplicaSet } from './history.ts';
-import { wanted } from './sizes.ts';
-import { planStatus } from './status.ts';
+import type { ActorObservation, PlanContext } from '../plan.ts';
+import {
+  findNewReplicaSet,
+  makeReplicaSet,
+  planRevisionAnnotations,
+  type ReplicaSetAnnotationUpdate,
+} from './history.ts';
+import { desiredReplicasOf } from './sizes.ts';
+import { planDeploymentStatus } from './status.ts';
 
 export interface DeploymentInput {
   deployment: Deployment;
@@ -29,7 +34,7 @@ export interface ReplicaSetRef {
   readonly uid: string;
 }
 
-export interface DeploymentFacts extends Observation {
+export interface DeploymentObservation extends ActorObservation {
   readonly deployment: Deployment;
   readonly replicaSets: readonly ReplicaSet[];
   /** The ReplicaSet of the current template. */
@@ -43,7 +48,7 @@ export interface DeploymentFacts extends Observation {
   readonly adopt: readonly ReplicaSetRef[];
   /** The Deployment's ReplicaSets whose labels no longer match its selector. */
   readonly release: readonly ReplicaSetRef[];
-  readonly annotate: readonly AnnotateStep[];
+  readonly annotate: readonly ReplicaSetAnnotationUpdate[];
   /** The revision annotation of the Deployment itself, when it is to be written. */
   readonly revision: string | undefined;
   /** For the Recreate strategy, the number of old Pods that have not terminated. */
@@ -56,16 +61,16 @@ export interface DeploymentFacts extends Observation {
   readonly deadlineInMs: number | undefined;
 }
 
-export function deploymentFacts(input: DeploymentInput, { nowMs, failure }: Now): DeploymentFacts {
+export function observeDeployment(input: DeploymentInput, { nowMs, failure }: PlanContext): DeploymentObservation {
   const { deployment, replicaSets, orphans = [], pods = [] } = input;
-  const fresh = newReplicaSet(deployment, replicaSets);
+  const fresh = findNewReplicaSet(deployment, replicaSets);
   const old = replicaSets.filter((set) => set !== fresh);
   const draft = fresh === undefined ? makeReplicaSet(deployment, replicaSets) : undefined;
   const name = draft?.metadata.name ?? '';
   const matcher = labelSelectorMatcher(deployment.spec?.selector);
-  const { steps, revision } = annotations(deployment, fresh, old);
+  const { steps, revision } = planRevisionAnnotations(deployment, fresh, old);
   const refusal = failure?.intent === 'createReplicaSet' ? `"${name}": ${failure.message}` : undefined;
-  const status = planStatus({ deployment, replicaSets, nowMs, failure: refusal });
+  const status = planDeploymentStatus({ deployment, replicaSets, nowMs, failure: refusal });
   return {
     deployment,
     replicaSets,
@@ -94,10 +99,10 @@ const refOf = ({ metadata }: ReplicaSet): ReplicaSetRef => ({ name: metadata.nam
  * Returns true until the ReplicaSet's status reflects its new size, meaning that its Pods have been created or deleted,
  * or that this has failed.
  */
-export function isResizing(set: ReplicaSet): boolean {
+export function isReplicaSetResizing(set: ReplicaSet): boolean {
   const { metadata, status } = set;
   if ((metadata.generation ?? 0) > (status?.observedGeneration ?? 0)) return true;
-  return (status?.replicas ?? 0) > wanted(set) && !isConditionTrue(status?.conditions, 'ReplicaFailure');
+  return (status?.replicas ?? 0) > desiredReplicasOf(set) && !isConditionTrue(status?.conditions, 'ReplicaFailure');
 }
 
 function countOldPods(old: readonly ReplicaSet[], pods: readonly Pod[]): number {
@@ -105,6 +110,6 @@ function countOldPods(old: readonly ReplicaSet[], pods: readonly Pod[]): number 
   const running = pods.filter((pod) => uids.has(controllerOf(pod)?.uid) && !hasEnded(pod)).length;
   // The cache may lack recently created Pods. The ReplicaSet controller has seen them all once it reports zero
   // replicas.
-  const unsettled = old.filter((set) => isResizing(set) || (set.status?.replicas ?? 0) > 0).length;
+  const unsettled = old.filter((set) => isReplicaSetResizing(set) || (set.status?.replicas ?? 0) > 0).length;
   return Math.max(running, unsettled);
 }

@@ -8,11 +8,19 @@ import { controllerReference } from '#src/api/object.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { LAST_APPLIED_ANNOTATION, REVISION_ANNOTATION } from '#src/api/well-known.ts';
-import { byAge, DESIRED_REPLICAS, fenceposts, MAX_REPLICAS, sizeAnnotations, sum, wanted } from './sizes.ts';
+import {
+  compareReplicaSetAge,
+  DESIRED_REPLICAS_ANNOTATION,
+  desiredReplicasOf,
+  MAX_REPLICAS_ANNOTATION,
+  resolveRollingUpdateLimits,
+  sizeAnnotations,
+  sumNumbers,
+} from './sizes.ts';
 import { templateHash } from './template-hash.ts';
 
-export const REVISION_HISTORY = 'deployment.kubernetes.io/revision-history';
-export const TEMPLATE_HASH = 'pod-template-hash';
+export const REVISION_HISTORY_ANNOTATION = 'deployment.kubernetes.io/revision-history';
+export const POD_TEMPLATE_HASH_LABEL = 'pod-template-hash';
 /**
  * The maximum length of the annotation that lists earlier revisions (`kubectl rollout history` reads only the current
  * one).
@@ -24,13 +32,13 @@ const DEFAULT_HISTORY_LIMIT = 10;
 const NOT_COPIED = new Set([
   LAST_APPLIED_ANNOTATION,
   REVISION_ANNOTATION,
-  REVISION_HISTORY,
-  DESIRED_REPLICAS,
-  MAX_REPLICAS,
+  REVISION_HISTORY_ANNOTATION,
+  DESIRED_REPLICAS_ANNOTATION,
+  MAX_REPLICAS_ANNOTATION,
   'deprecated.deployment.rollback.to',
 ]);
 
-export interface AnnotateStep {
+export interface ReplicaSetAnnotationUpdate {
   readonly name: string;
   readonly annotations: Readonly<Record<string, string>>;
   /** The Deployment's minReadySeconds, if the ReplicaSet's differs. It may change without a new template. */
@@ -42,15 +50,17 @@ export interface AnnotateStep {
  * differ only in empty fields. Then the highest revision wins, since it has the Pods, and among equal revisions the
  * oldest.
  */
-export function newReplicaSet(deployment: Deployment, replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
+export function findNewReplicaSet(deployment: Deployment, replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
   const template = withoutHash(deployment.spec?.template);
   const isSame = (set: ReplicaSet): boolean =>
     equalAsWritten('io.k8s.api.core.v1.PodTemplateSpec', withoutHash(set.spec?.template), template);
-  return replicaSets.filter(isSame).toSorted((a, b) => Number(revisionOf(b) - revisionOf(a)) || byAge(a, b))[0];
+  return replicaSets
+    .filter(isSame)
+    .toSorted((a, b) => Number(deploymentRevisionOf(b) - deploymentRevisionOf(a)) || compareReplicaSetAge(a, b))[0];
 }
 
 function withoutHash(template: PodTemplateSpec | undefined): PodTemplateSpec | undefined {
-  const { [TEMPLATE_HASH]: _, ...labels } = template?.metadata?.labels ?? {};
+  const { [POD_TEMPLATE_HASH_LABEL]: _, ...labels } = template?.metadata?.labels ?? {};
   if (template === undefined) return undefined;
   // Ignore `creationTimestamp`, which some clients write into templates as null.
   const { creationTimestamp: __, ...metadata } = template.metadata ?? {};
@@ -58,17 +68,17 @@ function withoutHash(template: PodTemplateSpec | undefined): PodTemplateSpec | u
 }
 
 /** Returns the names of the old ReplicaSets beyond revisionHistoryLimit that have no Pods, oldest revision first. */
-export function prunable(deployment: Deployment, old: readonly ReplicaSet[]): string[] {
+export function prunableReplicaSetNames(deployment: Deployment, old: readonly ReplicaSet[]): string[] {
   const limit = deployment.spec?.revisionHistoryLimit ?? DEFAULT_HISTORY_LIMIT;
   const empty = old.filter((set) => set.metadata.deletionTimestamp === undefined);
   const excess = empty.length - limit;
   if (excess <= 0) return [];
   return empty
-    .toSorted((a, b) => Number(revisionOf(a) - revisionOf(b)))
+    .toSorted((a, b) => Number(deploymentRevisionOf(a) - deploymentRevisionOf(b)))
     .slice(0, excess)
     .filter(
       (set) =>
-        wanted(set) === 0 &&
+        desiredReplicasOf(set) === 0 &&
         (set.status?.replicas ?? 0) === 0 &&
         (set.metadata.generation ?? 0) <= (set.status?.observedGeneration ?? 0),
     )
@@ -78,32 +88,32 @@ export function prunable(deployment: Deployment, old: readonly ReplicaSet[]): st
 /**
  * Returns the revision annotation as a bigint. It is an int64 in Kubernetes, and other clients write values above 2^53.
  */
-export function revisionOf(object: ReplicaSet | Deployment): bigint {
+export function deploymentRevisionOf(object: ReplicaSet | Deployment): bigint {
   const text = object.metadata.annotations?.[REVISION_ANNOTATION] ?? '';
   return /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
 }
 
 function nextRevision(replicaSets: readonly ReplicaSet[]): bigint {
-  return replicaSets.map(revisionOf).reduce((most, revision) => (revision > most ? revision : most), 0n) + 1n;
+  return replicaSets.map(deploymentRevisionOf).reduce((most, revision) => (revision > most ? revision : most), 0n) + 1n;
 }
 
 /** Plans the revision number, and the annotations that ReplicaSets copy from their Deployment. */
-export function annotations(
+export function planRevisionAnnotations(
   deployment: Deployment,
   fresh: ReplicaSet | undefined,
   old: readonly ReplicaSet[],
-): { steps: AnnotateStep[]; revision: string | undefined } {
-  const steps: AnnotateStep[] = [];
+): { steps: ReplicaSetAnnotationUpdate[]; revision: string | undefined } {
+  const steps: ReplicaSetAnnotationUpdate[] = [];
   if (fresh === undefined) return { steps, revision: undefined };
   const next = nextRevision(old);
   const has = fresh.metadata.annotations ?? {};
   // A template restored by `rollout undo` becomes the newest revision. Its former numbers are kept for users to read.
-  const revision = revisionOf(fresh) < next ? String(next) : String(revisionOf(fresh));
+  const revision = deploymentRevisionOf(fresh) < next ? String(next) : String(deploymentRevisionOf(fresh));
   const want: Record<string, string> = { ...copied(deployment), [REVISION_ANNOTATION]: revision };
   if (has[REVISION_ANNOTATION] !== undefined && has[REVISION_ANNOTATION] !== revision) {
-    const history = [...(has[REVISION_HISTORY]?.split(',') ?? []), has[REVISION_ANNOTATION]];
+    const history = [...(has[REVISION_HISTORY_ANNOTATION]?.split(',') ?? []), has[REVISION_ANNOTATION]];
     while (history.join(',').length > REVISION_HISTORY_CHARS_MAX) history.shift();
-    want[REVISION_HISTORY] = history.join(',');
+    want[REVISION_HISTORY_ANNOTATION] = history.join(',');
   }
   const differing = Object.fromEntries(Object.entries(want).filter(([key, value]) => has[key] !== value));
   const { minReadySeconds = 0 } = deployment.spec ?? {};
@@ -126,8 +136,11 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
   const { metadata, spec } = deployment;
   const hash = templateHash(withoutHash(spec?.template), deployment.status?.collisionCount);
   const replicas = spec?.replicas ?? 1;
-  const room = Math.max(0, replicas + fenceposts(deployment).maxSurge - sum(replicaSets.map(wanted)));
-  const labels = { ...spec?.template.metadata?.labels, [TEMPLATE_HASH]: hash };
+  const room = Math.max(
+    0,
+    replicas + resolveRollingUpdateLimits(deployment).maxSurge - sumNumbers(replicaSets.map(desiredReplicasOf)),
+  );
+  const labels = { ...spec?.template.metadata?.labels, [POD_TEMPLATE_HASH_LABEL]: hash };
   return {
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
@@ -147,7 +160,7 @@ export function makeReplicaSet(deployment: Deployment, replicaSets: readonly Rep
       ...(spec?.minReadySeconds === undefined ? {} : { minReadySeconds: spec.minReadySeconds }),
       selector: {
         ...spec?.selector,
-        matchLabels: { ...spec?.selector.matchLabels, [TEMPLATE_HASH]: hash },
+        matchLabels: { ...spec?.selector.matchLabels, [POD_TEMPLATE_HASH_LABEL]: hash },
       },
       template: { ...spec?.template, metadata: { ...spec?.template.metadata, labels } },
     },

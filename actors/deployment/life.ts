@@ -5,17 +5,17 @@
  */
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
 import { setupLifecycle } from '../machine.ts';
-import { type DeploymentFacts, isResizing, type ReplicaSetRef } from './facts.ts';
-import { type AnnotateStep, prunable } from './history.ts';
+import { type DeploymentObservation, isReplicaSetResizing, type ReplicaSetRef } from './facts.ts';
+import { prunableReplicaSetNames, type ReplicaSetAnnotationUpdate } from './history.ts';
 import {
+  desiredReplicasOf,
   isScalingEvent,
+  makeScaleStep,
   proportionalScale,
-  scaleDownOld,
+  scaleDownOldReplicaSets,
   type ScaleStep,
-  scaleUpNew,
-  sizedForOther,
-  step,
-  wanted,
+  scaleUpNewReplicaSet,
+  wasScaledForOtherTotal,
 } from './sizes.ts';
 
 export type DeploymentIntent =
@@ -26,14 +26,14 @@ export type DeploymentIntent =
     }
   | {
       readonly kind: 'annotate';
-      readonly replicaSets: readonly AnnotateStep[];
+      readonly replicaSets: readonly ReplicaSetAnnotationUpdate[];
       readonly revision: string | undefined;
     }
   | { readonly kind: 'createReplicaSet'; readonly replicaSet: ReplicaSet }
   | { readonly kind: 'scaleReplicaSets'; readonly steps: readonly ScaleStep[] }
   | { readonly kind: 'deleteReplicaSets'; readonly names: readonly string[] };
 
-export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentIntent>()({
+export const deploymentMachine = setupLifecycle<DeploymentObservation, DeploymentIntent>()({
   id: 'deployment',
   intents: ['claimReplicaSets', 'annotate', 'createReplicaSet', 'scaleReplicaSets', 'deleteReplicaSets'],
   guards: {
@@ -44,16 +44,17 @@ export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentInten
     isPaused: ({ event }) => event.facts.deployment.spec?.paused === true,
     usesRecreate: ({ event }) => event.facts.deployment.spec?.strategy?.type === 'Recreate',
     isOutOfProportion: ({ event }) => proportionalSteps(event.facts).length > 0,
-    hasOldReplicas: ({ event }) => event.facts.old.some((set) => wanted(set) > 0),
+    hasOldReplicas: ({ event }) => event.facts.old.some((set) => desiredReplicasOf(set) > 0),
     hasOldPods: ({ event }) => event.facts.oldPods > 0,
     lacksNewReplicaSet: ({ event }) => event.facts.draft !== undefined,
     isNameTaken: ({ event }) => event.facts.isNameTaken,
     newHasWrongSize: ({ event }) => fullSizeSteps(event.facts).length > 0,
-    isResizing: ({ event }) => event.facts.replicaSets.some(isResizing),
+    isResizing: ({ event }) => event.facts.replicaSets.some(isReplicaSetResizing),
     canScaleUpNew: ({ event }) => surgeSteps(event.facts).length > 0,
     canScaleDownOld: ({ event }) => scaleDownSteps(event.facts).length > 0,
     canPruneHistory: ({ event: { facts } }) =>
-      (facts.isComplete || facts.deployment.spec?.paused === true) && prunable(facts.deployment, facts.old).length > 0,
+      (facts.isComplete || facts.deployment.spec?.paused === true) &&
+      prunableReplicaSetNames(facts.deployment, facts.old).length > 0,
     isComplete: ({ event }) => event.facts.isComplete,
     isPastDeadline: ({ event }) => event.facts.isStalled,
   },
@@ -72,13 +73,14 @@ export const deploymentMachine = setupLifecycle<DeploymentFacts, DeploymentInten
     }),
     spreadNewSize: ({ event }) => scale(resizeSteps(event.facts)),
     scaleInProportion: ({ event }) => scale(proportionalSteps(event.facts)),
-    scaleOldToZero: ({ event }) => scale(event.facts.old.filter((set) => wanted(set) > 0).map((set) => step(set, 0))),
+    scaleOldToZero: ({ event }) =>
+      scale(event.facts.old.filter((set) => desiredReplicasOf(set) > 0).map((set) => makeScaleStep(set, 0))),
     scaleNewToFullSize: ({ event }) => scale(fullSizeSteps(event.facts)),
     scaleUpNew: ({ event }) => scale(surgeSteps(event.facts)),
     scaleDownOld: ({ event }) => scale(scaleDownSteps(event.facts)),
     pruneHistory: ({ event: { facts } }) => ({
       kind: 'deleteReplicaSets',
-      names: prunable(facts.deployment, facts.old),
+      names: prunableReplicaSetNames(facts.deployment, facts.old),
     }),
   },
   delays: { untilProgressDeadline: ({ event }) => event.facts.deadlineInMs },
@@ -160,7 +162,7 @@ function scale(steps: readonly ScaleStep[]): DeploymentIntent {
   return { kind: 'scaleReplicaSets', steps };
 }
 
-function proportionalSteps({ deployment, fresh, old }: DeploymentFacts): ScaleStep[] {
+function proportionalSteps({ deployment, fresh, old }: DeploymentObservation): ScaleStep[] {
   return proportionalScale(deployment, fresh, old);
 }
 
@@ -168,25 +170,25 @@ function proportionalSteps({ deployment, fresh, old }: DeploymentFacts): ScaleSt
  * Returns the scale steps after a change of spec.replicas. ReplicaSets that keep their size are annotated with the new
  * total too, or the Deployment would count as resized forever.
  */
-function resizeSteps(facts: DeploymentFacts): ScaleStep[] {
+function resizeSteps(facts: DeploymentObservation): ScaleStep[] {
   const steps = proportionalSteps(facts);
   const named = new Set(steps.map(({ name }) => name));
   const kept = facts.replicaSets.filter(
-    (set) => sizedForOther(facts.deployment, set) && !named.has(set.metadata.name ?? ''),
+    (set) => wasScaledForOtherTotal(facts.deployment, set) && !named.has(set.metadata.name ?? ''),
   );
-  return [...steps, ...kept.map((set) => step(set, wanted(set)))];
+  return [...steps, ...kept.map((set) => makeScaleStep(set, desiredReplicasOf(set)))];
 }
 
-function fullSizeSteps({ deployment, fresh }: DeploymentFacts): ScaleStep[] {
+function fullSizeSteps({ deployment, fresh }: DeploymentObservation): ScaleStep[] {
   const replicas = deployment.spec?.replicas ?? 1;
-  return fresh === undefined || wanted(fresh) === replicas ? [] : [step(fresh, replicas)];
+  return fresh === undefined || desiredReplicasOf(fresh) === replicas ? [] : [makeScaleStep(fresh, replicas)];
 }
 
-function surgeSteps({ deployment, fresh, old }: DeploymentFacts): ScaleStep[] {
-  const up = fresh && scaleUpNew(deployment, fresh, old);
+function surgeSteps({ deployment, fresh, old }: DeploymentObservation): ScaleStep[] {
+  const up = fresh && scaleUpNewReplicaSet(deployment, fresh, old);
   return up === undefined ? [] : [up];
 }
 
-function scaleDownSteps({ deployment, fresh, old }: DeploymentFacts): ScaleStep[] {
-  return fresh === undefined ? [] : scaleDownOld(deployment, fresh, old);
+function scaleDownSteps({ deployment, fresh, old }: DeploymentObservation): ScaleStep[] {
+  return fresh === undefined ? [] : scaleDownOldReplicaSets(deployment, fresh, old);
 }

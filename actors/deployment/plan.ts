@@ -1,16 +1,19 @@
 /** Returns the decisions of a Deployment's machine as a plain value, for callers that have no controller. */
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
-import { planOf } from '../machine-step.ts';
-import type { Now, Plan } from '../plan.ts';
-import { type DeploymentFacts, deploymentFacts, type DeploymentInput } from './facts.ts';
+import { planFromMachine } from '../machine-step.ts';
+import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import { type DeploymentInput, type DeploymentObservation, observeDeployment } from './facts.ts';
 import { type DeploymentIntent, deploymentMachine } from './life.ts';
 import type { ScaleStep } from './sizes.ts';
 
-export function planSteps(input: DeploymentInput, now: Now): Plan<DeploymentIntent> {
-  return planOf(deploymentMachine, deploymentFacts(input, now));
+export function planDeploymentSteps(input: DeploymentInput, now: PlanContext): ReconcilePlan<DeploymentIntent> {
+  return planFromMachine(deploymentMachine, observeDeployment(input, now));
 }
 
-interface DeploymentPlan extends Pick<DeploymentFacts, 'adopt' | 'release' | 'annotate' | 'revision' | 'isNameTaken'> {
+interface DeploymentPlan extends Pick<
+  DeploymentObservation,
+  'adopt' | 'release' | 'annotate' | 'revision' | 'isNameTaken'
+> {
   readonly create: ReplicaSet | undefined;
   readonly scale: readonly ScaleStep[];
   /** The names of the old ReplicaSets beyond revisionHistoryLimit, to delete when the rollout is complete or paused. */
@@ -21,9 +24,9 @@ interface DeploymentPlan extends Pick<DeploymentFacts, 'adopt' | 'release' | 'an
 
 /** Plans the annotations to write for a Deployment, and the rollout step that follows them. */
 export function planDeployment(input: DeploymentInput): DeploymentPlan {
-  const facts = deploymentFacts(input, { nowMs: 0 });
-  const annotated: DeploymentFacts = { ...facts, annotate: [], revision: undefined, isComplete: true };
-  const [intent] = planOf<DeploymentIntent>(deploymentMachine, annotated).intents;
+  const facts = observeDeployment(input, { nowMs: 0 });
+  const annotated: DeploymentObservation = { ...facts, annotate: [], revision: undefined, isComplete: true };
+  const [intent] = planFromMachine<DeploymentIntent>(deploymentMachine, annotated).intents;
   const { adopt, release, annotate, revision, isNameTaken, oldPods } = facts;
   return {
     adopt,

@@ -6,8 +6,8 @@
 import { resolvePercent } from '#src/api/int-or-string.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 
-export const DESIRED_REPLICAS = 'deployment.kubernetes.io/desired-replicas';
-export const MAX_REPLICAS = 'deployment.kubernetes.io/max-replicas';
+export const DESIRED_REPLICAS_ANNOTATION = 'deployment.kubernetes.io/desired-replicas';
+export const MAX_REPLICAS_ANNOTATION = 'deployment.kubernetes.io/max-replicas';
 
 export interface ScaleStep {
   readonly name: string;
@@ -15,20 +15,20 @@ export interface ScaleStep {
   readonly to: number;
 }
 
-export const wanted = (set: ReplicaSet) => set.spec?.replicas ?? 1;
+export const desiredReplicasOf = (set: ReplicaSet) => set.spec?.replicas ?? 1;
 /**
  * Returns a ReplicaSet's available Pods, capped at its desired size. The status may lag behind a scale-down, and
  * counting more would delete too many Pods.
  */
-const available = (set: ReplicaSet) => Math.min(set.status?.availableReplicas ?? 0, wanted(set));
-export const sum = (numbers: readonly number[]) => numbers.reduce((total, n) => total + n, 0);
-export const step = (set: ReplicaSet, to: number): ScaleStep => ({
+const available = (set: ReplicaSet) => Math.min(set.status?.availableReplicas ?? 0, desiredReplicasOf(set));
+export const sumNumbers = (numbers: readonly number[]) => numbers.reduce((total, n) => total + n, 0);
+export const makeScaleStep = (set: ReplicaSet, to: number): ScaleStep => ({
   name: set.metadata.name ?? '',
-  from: wanted(set),
+  from: desiredReplicasOf(set),
   to,
 });
 
-export interface Fenceposts {
+export interface RollingUpdateLimits {
   readonly maxSurge: number;
   readonly maxUnavailable: number;
 }
@@ -37,7 +37,7 @@ export interface Fenceposts {
  * Resolves maxSurge (rounded up) and maxUnavailable (rounded down). If both are zero a rollout could never progress, so
  * maxUnavailable becomes 1 (ResolveFenceposts).
  */
-export function fenceposts(deployment: Deployment): Fenceposts {
+export function resolveRollingUpdateLimits(deployment: Deployment): RollingUpdateLimits {
   const replicas = deployment.spec?.replicas ?? 1;
   // With Recreate there may be no Pods for a while, but the Deployment counts as available only with all of them.
   if (deployment.spec?.strategy?.type === 'Recreate') return { maxSurge: 0, maxUnavailable: 0 };
@@ -48,59 +48,67 @@ export function fenceposts(deployment: Deployment): Fenceposts {
   return { maxSurge, maxUnavailable: Math.min(maxUnavailable, replicas) };
 }
 
-export function scaleUpNew(
+export function scaleUpNewReplicaSet(
   deployment: Deployment,
   fresh: ReplicaSet,
   old: readonly ReplicaSet[],
 ): ScaleStep | undefined {
   const replicas = deployment.spec?.replicas ?? 1;
-  const now = wanted(fresh);
+  const now = desiredReplicasOf(fresh);
   if (now === replicas) return undefined;
-  if (now > replicas) return step(fresh, replicas);
-  const room = replicas + fenceposts(deployment).maxSurge - sum([now, ...old.map(wanted)]);
-  return room <= 0 ? undefined : step(fresh, now + Math.min(room, replicas - now));
+  if (now > replicas) return makeScaleStep(fresh, replicas);
+  const room =
+    replicas + resolveRollingUpdateLimits(deployment).maxSurge - sumNumbers([now, ...old.map(desiredReplicasOf)]);
+  return room <= 0 ? undefined : makeScaleStep(fresh, now + Math.min(room, replicas - now));
 }
 
 /**
  * Scales down old ReplicaSets, oldest first: first their unhealthy Pods, which costs no availability, then as many Pods
  * as maxUnavailable allows.
  */
-export function scaleDownOld(deployment: Deployment, fresh: ReplicaSet, old: readonly ReplicaSet[]): ScaleStep[] {
-  const oldTotal = sum(old.map(wanted));
+export function scaleDownOldReplicaSets(
+  deployment: Deployment,
+  fresh: ReplicaSet,
+  old: readonly ReplicaSet[],
+): ScaleStep[] {
+  const oldTotal = sumNumbers(old.map(desiredReplicasOf));
   if (oldTotal === 0) return [];
   const replicas = deployment.spec?.replicas ?? 1;
-  const minAvailable = replicas - fenceposts(deployment).maxUnavailable;
-  const freshUnavailable = wanted(fresh) - available(fresh);
-  const removable = sum([wanted(fresh), ...old.map(wanted)]) - minAvailable - freshUnavailable;
+  const minAvailable = replicas - resolveRollingUpdateLimits(deployment).maxUnavailable;
+  const freshUnavailable = desiredReplicasOf(fresh) - available(fresh);
+  const removable =
+    sumNumbers([desiredReplicasOf(fresh), ...old.map(desiredReplicasOf)]) - minAvailable - freshUnavailable;
   if (removable <= 0) return [];
 
-  const target = new Map(old.map((set) => [set, wanted(set)]));
+  const target = new Map(old.map((set) => [set, desiredReplicasOf(set)]));
   let unhealthyLeft = removable;
-  for (const set of old.toSorted(byAge)) {
-    const unhealthy = Math.max(0, wanted(set) - available(set));
+  for (const set of old.toSorted(compareReplicaSetAge)) {
+    const unhealthy = Math.max(0, desiredReplicasOf(set) - available(set));
     const less = Math.min(unhealthyLeft, unhealthy);
-    target.set(set, wanted(set) - less);
+    target.set(set, desiredReplicasOf(set) - less);
     unhealthyLeft -= less;
   }
-  let spare = sum([available(fresh), ...old.map(available)]) - minAvailable;
-  for (const set of old.toSorted(byAge)) {
+  let spare = sumNumbers([available(fresh), ...old.map(available)]) - minAvailable;
+  for (const set of old.toSorted(compareReplicaSetAge)) {
     const left = target.get(set) ?? 0;
     // Unhealthy Pods were not available, so their removal above does not reduce `spare`.
     const less = Math.max(0, Math.min(spare, left));
     target.set(set, left - less);
     spare -= less;
   }
-  return old.filter((set) => target.get(set) !== wanted(set)).map((set) => step(set, target.get(set) ?? 0));
+  return old
+    .filter((set) => target.get(set) !== desiredReplicasOf(set))
+    .map((set) => makeScaleStep(set, target.get(set) ?? 0));
 }
 
 /** Returns true if spec.replicas has changed since the ReplicaSets were last scaled. */
 export function isScalingEvent(deployment: Deployment, replicaSets: readonly ReplicaSet[]): boolean {
-  return replicaSets.some((set) => sizedForOther(deployment, set));
+  return replicaSets.some((set) => wasScaledForOtherTotal(deployment, set));
 }
 
-export function sizedForOther(deployment: Deployment, set: ReplicaSet): boolean {
-  const desired = set.metadata.annotations?.[DESIRED_REPLICAS];
-  return wanted(set) > 0 && desired !== undefined && Number(desired) !== (deployment.spec?.replicas ?? 1);
+export function wasScaledForOtherTotal(deployment: Deployment, set: ReplicaSet): boolean {
+  const desired = set.metadata.annotations?.[DESIRED_REPLICAS_ANNOTATION];
+  return desiredReplicasOf(set) > 0 && desired !== undefined && Number(desired) !== (deployment.spec?.replicas ?? 1);
 }
 
 /**
@@ -114,32 +122,42 @@ export function proportionalScale(
 ): ScaleStep[] {
   const replicas = deployment.spec?.replicas ?? 1;
   const all = [...(fresh === undefined ? [] : [fresh]), ...old];
-  const active = all.filter((set) => wanted(set) > 0);
+  const active = all.filter((set) => desiredReplicasOf(set) > 0);
   const only =
-    active.length === 0 ? (fresh ?? old.toSorted(byAge).at(-1)) : active.length === 1 ? active[0] : undefined;
-  if (only !== undefined) return wanted(only) === replicas ? [] : [step(only, replicas)];
-  if (fresh !== undefined && wanted(fresh) === replicas && available(fresh) === replicas) {
-    return old.filter((set) => wanted(set) > 0).map((set) => step(set, 0));
+    active.length === 0
+      ? (fresh ?? old.toSorted(compareReplicaSetAge).at(-1))
+      : active.length === 1
+        ? active[0]
+        : undefined;
+  if (only !== undefined) return desiredReplicasOf(only) === replicas ? [] : [makeScaleStep(only, replicas)];
+  if (fresh !== undefined && desiredReplicasOf(fresh) === replicas && available(fresh) === replicas) {
+    return old.filter((set) => desiredReplicasOf(set) > 0).map((set) => makeScaleStep(set, 0));
   }
   if (active.length === 0 || deployment.spec?.strategy?.type === 'Recreate') return [];
 
-  const total = sum(all.map(wanted));
-  const allowed = replicas > 0 ? replicas + fenceposts(deployment).maxSurge : 0;
+  const total = sumNumbers(all.map(desiredReplicasOf));
+  const allowed = replicas > 0 ? replicas + resolveRollingUpdateLimits(deployment).maxSurge : 0;
   const toAdd = allowed - total;
   // Larger ReplicaSets come first. Among equals, the newer comes first when scaling up, the older when scaling down.
-  const order = active.toSorted((a, b) => wanted(b) - wanted(a) || (toAdd > 0 ? byAge(b, a) : byAge(a, b)));
+  const order = active.toSorted(
+    (a, b) =>
+      desiredReplicasOf(b) - desiredReplicasOf(a) ||
+      (toAdd > 0 ? compareReplicaSetAge(b, a) : compareReplicaSetAge(a, b)),
+  );
   const target = new Map<ReplicaSet, number>();
   let added = 0;
   for (const set of order) {
     const share = toAdd === 0 ? 0 : proportion(deployment, set, { toAdd, added, allowed });
-    target.set(set, wanted(set) + share);
+    target.set(set, desiredReplicasOf(set) + share);
     added += share;
   }
   const first = order[0];
   if (first !== undefined && toAdd !== 0) {
     target.set(first, Math.max(0, (target.get(first) ?? 0) + toAdd - added));
   }
-  return order.filter((set) => target.get(set) !== wanted(set)).map((set) => step(set, target.get(set) ?? 0));
+  return order
+    .filter((set) => target.get(set) !== desiredReplicasOf(set))
+    .map((set) => makeScaleStep(set, target.get(set) ?? 0));
 }
 
 function proportion(
@@ -147,10 +165,10 @@ function proportion(
   set: ReplicaSet,
   { toAdd, added, allowed }: { toAdd: number; added: number; allowed: number },
 ): number {
-  if (wanted(set) === 0 || toAdd === added) return 0;
-  const before = Number(set.metadata.annotations?.[MAX_REPLICAS] ?? 0) || (deployment.status?.replicas ?? 0);
-  const size = before === 0 ? wanted(set) : Math.round((wanted(set) * allowed) / before);
-  const share = size - wanted(set);
+  if (desiredReplicasOf(set) === 0 || toAdd === added) return 0;
+  const before = Number(set.metadata.annotations?.[MAX_REPLICAS_ANNOTATION] ?? 0) || (deployment.status?.replicas ?? 0);
+  const size = before === 0 ? desiredReplicasOf(set) : Math.round((desiredReplicasOf(set) * allowed) / before);
+  const share = size - desiredReplicasOf(set);
   const left = toAdd - added;
   return toAdd > 0 ? Math.min(share, left) : Math.max(share, left);
 }
@@ -159,12 +177,12 @@ function proportion(
 export function sizeAnnotations(deployment: Deployment): Record<string, string> {
   const replicas = deployment.spec?.replicas ?? 1;
   return {
-    [DESIRED_REPLICAS]: String(replicas),
-    [MAX_REPLICAS]: String(replicas + fenceposts(deployment).maxSurge),
+    [DESIRED_REPLICAS_ANNOTATION]: String(replicas),
+    [MAX_REPLICAS_ANNOTATION]: String(replicas + resolveRollingUpdateLimits(deployment).maxSurge),
   };
 }
 
-export function byAge(a: ReplicaSet, b: ReplicaSet): number {
+export function compareReplicaSetAge(a: ReplicaSet, b: ReplicaSet): number {
   const left = a.metadata.creationTimestamp ?? '';
   const right = b.metadata.creationTimestamp ?? '';
   if (left !== right) return left < right ? -1 : 1;

@@ -4,8 +4,8 @@
  */
 import { deepEqual, findCondition, formatTime } from '#src/api/object.ts';
 import type { Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { newReplicaSet } from './history.ts';
-import { fenceposts } from './sizes.ts';
+import { findNewReplicaSet } from './history.ts';
+import { resolveRollingUpdateLimits } from './sizes.ts';
 
 /** The value of progressDeadlineSeconds that means "no deadline". */
 const NO_DEADLINE = 2_147_483_647;
@@ -13,7 +13,7 @@ const OWN_CONDITIONS = new Set(['Available', 'Progressing', 'ReplicaFailure']);
 /** The reasons of the Progressing condition under which the progress deadline does not run. */
 const UNTIMED = new Set(['ProgressDeadlineExceeded', 'NewReplicaSetAvailable']);
 
-export interface StatusInput {
+export interface DeploymentStatusInput {
   deployment: Deployment;
   replicaSets: readonly ReplicaSet[];
   nowMs: number;
@@ -21,7 +21,7 @@ export interface StatusInput {
   failure?: string | undefined;
 }
 
-export interface StatusPlan {
+export interface DeploymentStatusPlan {
   readonly status: DeploymentStatus;
   /** True if `status` differs from the stored status. */
   readonly changed: boolean;
@@ -31,7 +31,7 @@ export interface StatusPlan {
   readonly deadlineInMs: number | undefined;
 }
 
-export function planStatus(input: StatusInput): StatusPlan {
+export function planDeploymentStatus(input: DeploymentStatusInput): DeploymentStatusPlan {
   const { deployment, replicaSets, nowMs } = input;
   const counts = countsOf(deployment, replicaSets);
   const complete = isComplete(deployment, counts);
@@ -69,7 +69,7 @@ function rank(order: readonly string[], type: string): number {
 type Counts = Omit<DeploymentStatus, 'conditions' | 'collisionCount'>;
 
 function countsOf(deployment: Deployment, replicaSets: readonly ReplicaSet[]): Counts {
-  const fresh = newReplicaSet(deployment, replicaSets);
+  const fresh = findNewReplicaSet(deployment, replicaSets);
   const total = (of: (set: ReplicaSet) => number | undefined) =>
     replicaSets.reduce((count, set) => count + (of(set) ?? 0), 0);
   const wanted = total((set) => set.spec?.replicas ?? 1);
@@ -109,7 +109,7 @@ type NewCondition = { type: string; status: 'True' | 'False' | 'Unknown'; reason
 
 function available(deployment: Deployment, counts: Counts): NewCondition {
   const replicas = deployment.spec?.replicas ?? 1;
-  const enough = (counts.availableReplicas ?? 0) >= replicas - fenceposts(deployment).maxUnavailable;
+  const enough = (counts.availableReplicas ?? 0) >= replicas - resolveRollingUpdateLimits(deployment).maxUnavailable;
   return enough
     ? {
         type: 'Available',
@@ -133,16 +133,16 @@ interface Progress {
 }
 
 /** The Progressing condition; undefined without a deadline, as there is nothing to check. */
-function progressing(input: StatusInput, counts: Counts, complete: boolean): Progress | undefined {
+function progressing(input: DeploymentStatusInput, counts: Counts, complete: boolean): Progress | undefined {
   const { deployment, replicaSets } = input;
   const deadline = deployment.spec?.progressDeadlineSeconds ?? 600;
   if (deadline === NO_DEADLINE) return undefined;
   const before = findCondition(deployment.status?.conditions, 'Progressing');
-  const fresh = newReplicaSet(deployment, replicaSets);
+  const fresh = findNewReplicaSet(deployment, replicaSets);
   const name = `"${(fresh ?? deployment).metadata.name ?? ''}"`;
   // With Recreate there is no new ReplicaSet while the old Pods terminate.
   const subject = `${fresh === undefined ? 'Deployment' : 'ReplicaSet'} ${name}`;
-  const say = (status: 'True' | 'False' | 'Unknown', reason: string, message: string): Progress => ({
+  const progressWith = (status: 'True' | 'False' | 'Unknown', reason: string, message: string): Progress => ({
     condition: { type: 'Progressing', status, reason, message },
     updated: true,
     deadlineInMs: status === 'True' && reason !== 'NewReplicaSetAvailable' ? deadline * 1000 : undefined,
@@ -150,25 +150,27 @@ function progressing(input: StatusInput, counts: Counts, complete: boolean): Pro
 
   if (deployment.spec?.paused === true) {
     const isKnown = before?.reason === 'DeploymentPaused' || before?.reason === 'ProgressDeadlineExceeded';
-    return isKnown ? keep(before) : say('Unknown', 'DeploymentPaused', 'Deployment is paused');
+    return isKnown ? keep(before) : progressWith('Unknown', 'DeploymentPaused', 'Deployment is paused');
   }
-  if (before?.reason === 'DeploymentPaused') return say('Unknown', 'DeploymentResumed', 'Deployment is resumed');
+  if (before?.reason === 'DeploymentPaused')
+    return progressWith('Unknown', 'DeploymentResumed', 'Deployment is resumed');
   // After a complete rollout, a change of size or lost Pods do not begin another one, and no deadline runs.
   const isOver =
     before?.reason === 'NewReplicaSetAvailable' && (counts.replicas ?? 0) === (counts.updatedReplicas ?? 0);
   if (isOver && before.message?.includes(name) === true) return keep(before);
-  if (complete) return say('True', 'NewReplicaSetAvailable', `ReplicaSet ${name} has successfully progressed.`);
+  if (complete)
+    return progressWith('True', 'NewReplicaSetAvailable', `ReplicaSet ${name} has successfully progressed.`);
   if (input.failure !== undefined && fresh === undefined)
-    return say('False', 'ReplicaSetCreateError', `Failed to create new replica set ${input.failure}`);
+    return progressWith('False', 'ReplicaSetCreateError', `Failed to create new replica set ${input.failure}`);
   const isNew = fresh !== undefined && isNews(fresh, before);
   // For a new ReplicaSet the stored counts belong to the previous template, so they cannot be compared.
   if (isNew ? (counts.updatedReplicas ?? 0) > 0 : madeProgress(deployment, counts))
-    return say('True', 'ReplicaSetUpdated', `${subject} is progressing.`);
+    return progressWith('True', 'ReplicaSetUpdated', `${subject} is progressing.`);
   if (isNew) {
     // A ReplicaSet that is older than its Deployment was adopted.
     return (fresh.metadata.creationTimestamp ?? '') < (deployment.metadata.creationTimestamp ?? '')
-      ? say('True', 'FoundNewReplicaSet', `Found new replica set ${name}`)
-      : say('True', 'NewReplicaSetCreated', `Created new replica set ${name}`);
+      ? progressWith('True', 'FoundNewReplicaSet', `Found new replica set ${name}`)
+      : progressWith('True', 'NewReplicaSetCreated', `Created new replica set ${name}`);
   }
   return waiting(input, before, { deadline, subject });
 }
@@ -189,7 +191,7 @@ function isNews({ metadata }: ReplicaSet, before: DeploymentCondition | undefine
 }
 
 function waiting(
-  { nowMs }: StatusInput,
+  { nowMs }: DeploymentStatusInput,
   before: DeploymentCondition | undefined,
   { deadline, subject }: { deadline: number; subject: string },
 ): Progress | undefined {
@@ -218,7 +220,7 @@ function madeProgress(deployment: Deployment, counts: Counts): boolean {
  * Returns the ReplicaFailure condition of a ReplicaSet that cannot create Pods, preferring that of the new ReplicaSet.
  */
 function failureCondition(deployment: Deployment, replicaSets: readonly ReplicaSet[]): NewCondition | undefined {
-  const fresh = newReplicaSet(deployment, replicaSets);
+  const fresh = findNewReplicaSet(deployment, replicaSets);
   for (const set of fresh === undefined ? replicaSets : [fresh, ...replicaSets]) {
     const condition = findCondition(set.status?.conditions, 'ReplicaFailure');
     if (condition === undefined) continue;

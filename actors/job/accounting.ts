@@ -6,16 +6,24 @@
  */
 import type { Job, JobStatus } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Indexes } from './indexes.ts';
-import { completionIndexOf, countIn, INDEX_FAILURES, isFailed, isIndexed, isTracked, uidOf } from './pods.ts';
-import { judgeFailure } from './policies.ts';
+import { CompletionIndexSet } from './indexes.ts';
+import {
+  completionIndexOf,
+  hasTrackingFinalizer,
+  INDEX_FAILURES_ANNOTATION,
+  isFailedJobPod,
+  isIndexedJob,
+  podUidOf,
+  readCountAnnotation,
+} from './pods.ts';
+import { matchPodFailurePolicy } from './policies.ts';
 
 /** The maximum number of Pods in uncountedTerminatedPods: about 20 KB of uids. */
-export const UNCOUNTED_MAX = 500;
+export const UNCOUNTED_PODS_MAX = 500;
 
-export type Ending = 'success' | 'failure' | undefined;
+export type JobOutcome = 'success' | 'failure' | undefined;
 
-export interface Account {
+export interface JobPodCounts {
   /** The counters of the Job's next status. */
   readonly counters: Pick<
     JobStatus,
@@ -24,8 +32,8 @@ export interface Account {
   /** The numbers of succeeded and failed Pods, including those in uncountedTerminatedPods. */
   readonly succeeded: number;
   readonly failed: number;
-  readonly completed: Indexes;
-  readonly failedIndexes: Indexes;
+  readonly completed: CompletionIndexSet;
+  readonly failedIndexes: CompletionIndexSet;
   /** The Pods whose finalizer can be removed, because their termination is in the stored status or does not count. */
   readonly releasable: readonly Pod[];
   /** The last failed Pod of each index that will be retried. That Pod is retained until its replacement exists. */
@@ -37,38 +45,38 @@ export interface Account {
  * Counts a Job's terminated Pods. `pods` are all Pods that the Job controls; `ending` is the outcome in the stored
  * status.
  */
-export function accountOf(job: Job, pods: readonly Pod[], ending: Ending): Account {
+export function countJobPods(job: Job, pods: readonly Pod[], ending: JobOutcome): JobPodCounts {
   const { spec, status = {} } = job;
   const completions = spec?.completions ?? 0;
-  const indexed = isIndexed(job);
-  const tracked = pods.filter(isTracked);
-  const held = new Set(tracked.map(uidOf));
+  const indexed = isIndexedJob(job);
+  const tracked = pods.filter(hasTrackingFinalizer);
+  const held = new Set(tracked.map(podUidOf));
   const { succeeded: notedSucceeded = [], failed: notedFailed = [] } = status.uncountedTerminatedPods ?? {};
   const uncounted = {
     succeeded: notedSucceeded.filter((uid) => held.has(uid)),
     failed: notedFailed.filter((uid) => held.has(uid)),
   };
   const noted = new Set([...uncounted.succeeded, ...uncounted.failed]);
-  const before = Indexes.parse(status.completedIndexes, completions);
+  const before = CompletionIndexSet.parse(status.completedIndexes, completions);
   const failedIndexes = failedIndexesOf(job, tracked);
   const lastFailures = lastFailuresOf(job, pods, { completed: before, failed: failedIndexes, ending });
 
   const releasable: Pod[] = [];
   const newIndexes: number[] = [];
-  let room = UNCOUNTED_MAX - noted.size;
+  let room = UNCOUNTED_PODS_MAX - noted.size;
   for (const pod of tracked) {
     const index = completionIndexOf(job, pod);
     if (index !== undefined && lastFailures.get(index) === pod) continue;
     const verdict = verdictOf(job, pod, ending);
     if (verdict === undefined) continue;
     const counts = verdict !== 'ignored' && (!indexed || index !== undefined);
-    const isKnown = noted.has(uidOf(pod)) || (verdict === 'succeeded' && index !== undefined && before.has(index));
+    const isKnown = noted.has(podUidOf(pod)) || (verdict === 'succeeded' && index !== undefined && before.has(index));
     if (!counts || isKnown) {
       releasable.push(pod);
     } else if (room > 0) {
       room -= 1;
-      if (verdict === 'failed') uncounted.failed.push(uidOf(pod));
-      else if (index === undefined) uncounted.succeeded.push(uidOf(pod));
+      if (verdict === 'failed') uncounted.failed.push(podUidOf(pod));
+      else if (index === undefined) uncounted.succeeded.push(podUidOf(pod));
       else newIndexes.push(index);
     }
   }
@@ -99,11 +107,11 @@ export function accountOf(job: Job, pods: readonly Pod[], ending: Ending): Accou
 }
 
 /** Returns how a Pod counts for its Job; undefined if it has not terminated. */
-function verdictOf(job: Job, pod: Pod, ending: Ending): 'succeeded' | 'failed' | 'ignored' | undefined {
+function verdictOf(job: Job, pod: Pod, ending: JobOutcome): 'succeeded' | 'failed' | 'ignored' | undefined {
   if (pod.status?.phase === 'Succeeded') return 'succeeded';
   // Once a Job has failed, each of its Pods counts as failed.
-  if (isFailed(job, pod) || ending === 'failure')
-    return judgeFailure(job, pod).action === 'Ignore' ? 'ignored' : 'failed';
+  if (isFailedJobPod(job, pod) || ending === 'failure')
+    return matchPodFailurePolicy(job, pod).action === 'Ignore' ? 'ignored' : 'failed';
   // The garbage collector deletes or releases the Pods of a deleted Job.
   const goesToo = job.metadata.deletionTimestamp !== undefined && pod.metadata.deletionTimestamp !== undefined;
   return ending === 'success' || goesToo ? 'ignored' : undefined;
@@ -111,24 +119,26 @@ function verdictOf(job: Job, pod: Pod, ending: Ending): 'succeeded' | 'failed' |
 
 /** Returns the number of failures of an index up to and including this Pod, which is passed on to its replacement. */
 export function failuresOfIndex(job: Job, pod: Pod): number {
-  return countIn(pod, INDEX_FAILURES) + (judgeFailure(job, pod).action === 'Ignore' ? 0 : 1);
+  return (
+    readCountAnnotation(pod, INDEX_FAILURES_ANNOTATION) + (matchPodFailurePolicy(job, pod).action === 'Ignore' ? 0 : 1)
+  );
 }
 
-function failedIndexesOf(job: Job, tracked: readonly Pod[]): Indexes {
+function failedIndexesOf(job: Job, tracked: readonly Pod[]): CompletionIndexSet {
   const { backoffLimitPerIndex: limit, completions = 0 } = job.spec ?? {};
-  if (limit === undefined) return new Indexes();
+  if (limit === undefined) return new CompletionIndexSet();
   const failed = tracked.flatMap((pod) => {
     const index = completionIndexOf(job, pod);
-    if (index === undefined || !isFailed(job, pod)) return [];
-    return judgeFailure(job, pod).action === 'FailIndex' || failuresOfIndex(job, pod) > limit ? [index] : [];
+    if (index === undefined || !isFailedJobPod(job, pod)) return [];
+    return matchPodFailurePolicy(job, pod).action === 'FailIndex' || failuresOfIndex(job, pod) > limit ? [index] : [];
   });
-  return Indexes.parse(job.status?.failedIndexes, completions).with(failed);
+  return CompletionIndexSet.parse(job.status?.failedIndexes, completions).with(failed);
 }
 
 function lastFailuresOf(
   job: Job,
   pods: readonly Pod[],
-  { completed, failed, ending }: { completed: Indexes; failed: Indexes; ending: Ending },
+  { completed, failed, ending }: { completed: CompletionIndexSet; failed: CompletionIndexSet; ending: JobOutcome },
 ): Map<number, Pod> {
   const last = new Map<number, Pod>();
   if (job.spec?.backoffLimitPerIndex === undefined || ending !== undefined) return last;
@@ -137,8 +147,8 @@ function lastFailuresOf(
   for (const pod of pods) {
     const index = completionIndexOf(job, pod);
     if (index === undefined || completed.has(index) || failed.has(index)) continue;
-    if (!isFailed(job, pod)) replaced.add(index);
-    else if (isTracked(pod) && failuresOfIndex(job, pod) >= failuresOfIndex(job, last.get(index) ?? pod))
+    if (!isFailedJobPod(job, pod)) replaced.add(index);
+    else if (hasTrackingFinalizer(pod) && failuresOfIndex(job, pod) >= failuresOfIndex(job, last.get(index) ?? pod))
       last.set(index, pod);
   }
   for (const index of replaced) last.delete(index);

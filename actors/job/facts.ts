@@ -11,18 +11,26 @@ import { isActive, isReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
-import type { Note, Observation, WatchedNow } from '../plan.ts';
-import { BURST_PODS } from '../replicaset/plan.ts';
-import { rankForDeletion } from '../replicaset/ranking.ts';
-import { type Account, accountOf, type Ending, failuresOfIndex } from './accounting.ts';
-import { completionIndexOf, finishedAtMs, isFailed, isIndexed, isTerminating, isTracked, waitsForEnd } from './pods.ts';
-import { judgeFailure, judgeSuccess } from './policies.ts';
+import type { ActorObservation, ClockedPlanContext, PlannedEvent } from '../plan.ts';
+import { BURST_PODS_MAX } from '../replicaset/plan.ts';
+import { rankPodsForDeletion } from '../replicaset/ranking.ts';
+import { countJobPods, failuresOfIndex, type JobOutcome, type JobPodCounts } from './accounting.ts';
+import {
+  completionIndexOf,
+  hasTrackingFinalizer,
+  isFailedJobPod,
+  isIndexedJob,
+  isTerminating,
+  podFinishedAtMs,
+  replacesOnlyTerminatedPods,
+} from './pods.ts';
+import { matchPodFailurePolicy, matchSuccessPolicy } from './policies.ts';
 
 /** The back-off after the first Pod failure. Each further consecutive failure doubles it. */
-export const POD_BACKOFF_MS = 10_000;
-export const POD_BACKOFF_MS_MAX = 600_000;
+export const JOB_POD_BACKOFF_MS = 10_000;
+export const JOB_POD_BACKOFF_MS_MAX = 600_000;
 const MANAGER = 'kubernetes.io/job-controller';
-const TOO_MANY: Note = {
+const TOO_MANY: PlannedEvent = {
   type: 'Warning',
   reason: 'TooManySucceededPods',
   message: 'Too many succeeded pods running after completion count reached',
@@ -35,13 +43,13 @@ export interface JobInput {
 }
 
 /** The completion index for which an indexed Job creates a new Pod. */
-export interface Place {
+export interface JobIndexSlot {
   readonly index: number;
   /** The index's last failed Pod, if its failure count is passed on to the new Pod. */
   readonly after: Pod | undefined;
 }
 
-export interface JobFacts extends Observation, Shortfall {
+export interface JobObservation extends ActorObservation, Shortfall {
   readonly job: Job;
   /** True if another controller manages the Job (spec.managedBy). */
   readonly isManagedElsewhere: boolean;
@@ -70,21 +78,21 @@ interface Shortfall {
   /** The number of Pods to create. */
   readonly missing: number;
   /** The indexes of the Pods to create, if the Job is indexed. */
-  readonly places: readonly Place[] | undefined;
+  readonly places: readonly JobIndexSlot[] | undefined;
   /** The time until the missing Pods may be created. */
   readonly backoffMs: number;
 }
 
 const NO_SHORTFALL: Shortfall = { missing: 0, places: undefined, backoffMs: 0 };
 
-export function jobFacts({ job, pods }: JobInput, now: WatchedNow): JobFacts {
+export function observeJob({ job, pods }: JobInput, now: ClockedPlanContext): JobObservation {
   const { spec, status } = job;
   const isManagedElsewhere = spec === undefined || (spec.managedBy ?? MANAGER) !== MANAGER;
   const finished = status?.conditions?.find(
     (one) => (one.type === 'Complete' || one.type === 'Failed') && one.status === 'True',
   );
   const ending = endingOf(status);
-  const facts: JobFacts = {
+  const facts: JobObservation = {
     job,
     isManagedElsewhere,
     isFinished: finished !== undefined,
@@ -103,14 +111,14 @@ export function jobFacts({ job, pods }: JobInput, now: WatchedNow): JobFacts {
   if (isManagedElsewhere) return facts;
   if (finished !== undefined) {
     // A finished Job counts no more Pods, so all finalizers can be removed.
-    const tracked = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid && isTracked(pod));
-    return { ...facts, releasable: tracked.slice(0, BURST_PODS) };
+    const tracked = pods.filter((pod) => controllerOf(pod)?.uid === job.metadata.uid && hasTrackingFinalizer(pod));
+    return { ...facts, releasable: tracked.slice(0, BURST_PODS_MAX) };
   }
   const { owned, adopt, disown } = claimsOf(job, pods);
   const active = owned.filter(isActive);
   // Adopt and release Pods first: until then the counts would be wrong.
   if (adopt.length + disown.length > 0) return { ...facts, active, adopt, disown };
-  const work: Work = { job, pods: owned, active, account: accountOf(job, owned, ending), nowMs: now.nowMs };
+  const work: Work = { job, pods: owned, active, account: countJobPods(job, owned, ending), nowMs: now.nowMs };
   const { next, notes } = statusOf(work, ending);
   const wanted = wantedPods(work);
   const deadlineInMs = deadlineOf(job) - now.nowMs;
@@ -118,7 +126,7 @@ export function jobFacts({ job, pods }: JobInput, now: WatchedNow): JobFacts {
     ...facts,
     hasUnstoredCounts: !deepEqual(essence(status), essence(next)),
     active,
-    releasable: work.account.releasable.slice(0, BURST_PODS),
+    releasable: work.account.releasable.slice(0, BURST_PODS_MAX),
     surplus: surplusOf(work, Math.max(0, active.length - wanted)),
     ...shortfallOf(work, wanted),
     deadlineInMs: deadlineInMs > 0 && Number.isFinite(deadlineInMs) ? deadlineInMs : undefined,
@@ -128,20 +136,20 @@ export function jobFacts({ job, pods }: JobInput, now: WatchedNow): JobFacts {
   };
 }
 
-export type IndexState = 'running' | 'retrying' | 'succeeded' | 'failed';
+export type JobIndexState = 'running' | 'retrying' | 'succeeded' | 'failed';
 
 interface Work {
   job: Job;
   pods: readonly Pod[];
   active: readonly Pod[];
-  account: Account;
+  account: JobPodCounts;
   nowMs: number;
 }
 
 /** The state of each index that has a Pod, if the Job is indexed. */
-function indexStatesOf({ job, pods, account }: Work): ReadonlyMap<number, IndexState> | undefined {
-  if (!isIndexed(job)) return undefined;
-  const states = new Map<number, IndexState>();
+function indexStatesOf({ job, pods, account }: Work): ReadonlyMap<number, JobIndexState> | undefined {
+  if (!isIndexedJob(job)) return undefined;
+  const states = new Map<number, JobIndexState>();
   for (const pod of pods) {
     const index = completionIndexOf(job, pod);
     if (index === undefined) continue;
@@ -166,7 +174,7 @@ function claimsOf(job: Job, pods: readonly Pod[]): { owned: Pod[]; adopt: Pod[];
   return claims;
 }
 
-function untilExpiryMs({ spec, metadata }: Job, finished: JobCondition, now: WatchedNow): number | undefined {
+function untilExpiryMs({ spec, metadata }: Job, finished: JobCondition, now: ClockedPlanContext): number | undefined {
   const ttlSeconds = spec?.ttlSecondsAfterFinished;
   if (ttlSeconds === undefined || metadata.deletionTimestamp !== undefined) return undefined;
   const leftMs = untilExpiredMs(Date.parse(finished.lastTransitionTime ?? ''), ttlSeconds * 1000, now);
@@ -174,7 +182,7 @@ function untilExpiryMs({ spec, metadata }: Job, finished: JobCondition, now: Wat
   return Number.isNaN(leftMs) ? undefined : leftMs;
 }
 
-function endingOf(status: JobStatus | undefined): Ending {
+function endingOf(status: JobStatus | undefined): JobOutcome {
   if (isConditionTrue(status?.conditions, 'SuccessCriteriaMet')) return 'success';
   return isConditionTrue(status?.conditions, 'FailureTarget') ? 'failure' : undefined;
 }
@@ -189,12 +197,12 @@ function essence(status: JobStatus | undefined): unknown {
   return [conditions, succeeded, failed, completedIndexes, failedIndexes, a, b];
 }
 
-function statusOf(work: Work, ending: Ending): { next: JobStatus; notes: Note[] } {
+function statusOf(work: Work, ending: JobOutcome): { next: JobStatus; notes: PlannedEvent[] } {
   const { job, pods, active, account, nowMs } = work;
   const now = formatTime(nowMs);
   const conditions = [...(job.status?.conditions ?? [])];
-  const notes: Note[] = [];
-  const say = (type: string, reason: string, message: string, status = 'True'): void => {
+  const notes: PlannedEvent[] = [];
+  const setJobCondition = (type: string, reason: string, message: string, status = 'True'): void => {
     const at = conditions.findIndex((one) => one.type === type);
     const condition = { type, status, lastProbeTime: now, lastTransitionTime: now, reason, message };
     if (at < 0) conditions.push(condition);
@@ -207,7 +215,7 @@ function statusOf(work: Work, ending: Ending): { next: JobStatus; notes: Note[] 
     const why = findCondition(conditions, ending === 'success' ? 'SuccessCriteriaMet' : 'FailureTarget');
     const { reason = '', message = '' } = why ?? {};
     if (account.isSettled && active.length + terminating === 0) {
-      say(ending === 'success' ? 'Complete' : 'Failed', reason, message);
+      setJobCondition(ending === 'success' ? 'Complete' : 'Failed', reason, message);
       if (ending === 'success') {
         completionTime = now;
         if (account.succeeded > (job.spec?.completions ?? Number.POSITIVE_INFINITY)) notes.push(TOO_MANY);
@@ -216,10 +224,10 @@ function statusOf(work: Work, ending: Ending): { next: JobStatus; notes: Note[] 
     }
   } else {
     const end = endOf(work);
-    if (end !== undefined) say(end.type, end.reason, end.message);
+    if (end !== undefined) setJobCondition(end.type, end.reason, end.message);
     else if (isSuspended !== isConditionTrue(conditions, 'Suspended') && job.metadata.deletionTimestamp === undefined) {
       const [reason, message] = isSuspended ? ['JobSuspended', 'Job suspended'] : ['JobResumed', 'Job resumed'];
-      say('Suspended', reason, message, isSuspended ? 'True' : 'False');
+      setJobCondition('Suspended', reason, message, isSuspended ? 'True' : 'False');
       notes.push({ type: 'Normal', reason: isSuspended ? 'Suspended' : 'Resumed', message });
       // Reset startTime on suspension, so that it counts from the resumption. Until then the template's scheduling
       // fields may be changed.
@@ -250,8 +258,10 @@ function endOf({
   const { spec } = job;
   const fails = (reason: string, message: string) => ({ type: 'FailureTarget', reason, message });
   const succeeds = (reason: string, message: string) => ({ type: 'SuccessCriteriaMet', reason, message });
-  const failed = pods.filter((pod) => isFailed(job, pod));
-  const verdict = failed.map((pod) => judgeFailure(job, pod).failsJob).find((message) => message !== undefined);
+  const failed = pods.filter((pod) => isFailedJobPod(job, pod));
+  const verdict = failed
+    .map((pod) => matchPodFailurePolicy(job, pod).failsJob)
+    .find((message) => message !== undefined);
   if (verdict !== undefined) return fails('PodFailurePolicy', verdict);
   const limit = spec?.backoffLimit ?? 6;
   if (account.failed > limit || (isRestarting(job) && restartsOf(pods) >= Math.max(1, limit)))
@@ -263,7 +273,7 @@ function endOf({
     return fails('MaxFailedIndexesExceeded', 'Job has exceeded the specified maximal number of failed indexes');
   if (lost > 0 && lost + account.completed.count >= (completions ?? 0))
     return fails('FailedIndexes', 'Job has failed indexes');
-  const enough = isIndexed(job) ? judgeSuccess(job, account.completed) : undefined;
+  const enough = isIndexedJob(job) ? matchSuccessPolicy(job, account.completed) : undefined;
   if (enough !== undefined) return succeeds('SuccessPolicy', enough);
   const isComplete = completions === undefined ? account.succeeded > 0 : account.succeeded >= completions;
   if (!isComplete || active.length > 0) return undefined;
@@ -298,11 +308,11 @@ function wantedPods({ job, active, account }: Work): number {
 
 function shortfallOf(work: Work, wanted: number): Shortfall {
   const { job, pods, active, nowMs } = work;
-  const waiting = waitsForEnd(job) ? pods.filter(isTerminating) : [];
-  const missing = Math.min(wanted - active.length - waiting.length, BURST_PODS);
+  const waiting = replacesOnlyTerminatedPods(job) ? pods.filter(isTerminating) : [];
+  const missing = Math.min(wanted - active.length - waiting.length, BURST_PODS_MAX);
   if (missing <= 0) return NO_SHORTFALL;
   const jobWaitMs = job.spec?.backoffLimitPerIndex === undefined ? remainingBackoffMs(job, pods, nowMs) : 0;
-  if (!isIndexed(job)) return { missing, places: undefined, backoffMs: jobWaitMs };
+  if (!isIndexedJob(job)) return { missing, places: undefined, backoffMs: jobWaitMs };
   const taken = new Set([...active, ...waiting].flatMap((pod) => completionIndexOf(job, pod) ?? []));
   const free = placesFor(work, { missing, taken });
   if (free.length === 0) return NO_SHORTFALL;
@@ -315,22 +325,22 @@ function shortfallOf(work: Work, wanted: number): Shortfall {
 function placesFor(
   { job, account, nowMs }: Work,
   { missing, taken }: { missing: number; taken: ReadonlySet<number> },
-): (Place & { waitMs: number })[] {
+): (JobIndexSlot & { waitMs: number })[] {
   const end = job.spec?.completions ?? 0;
   const over = account.completed.union(account.failedIndexes);
   return over.firstMissing(missing, { end, taken }).map((index) => {
     const after = account.lastFailures.get(index);
-    const waitMs = after === undefined ? 0 : remainingMs(failuresOfIndex(job, after), finishedAtMs(after), nowMs);
+    const waitMs = after === undefined ? 0 : remainingMs(failuresOfIndex(job, after), podFinishedAtMs(after), nowMs);
     return { index, after, waitMs };
   });
 }
 
 /** Returns the active Pods to delete. In an indexed Job, Pods with a missing or duplicate index are deleted first. */
 function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
-  const places = new Set<unknown>(isIndexed(job) ? active.map((pod) => completionIndexOf(job, pod)) : active);
+  const places = new Set<unknown>(isIndexedJob(job) ? active.map((pod) => completionIndexOf(job, pod)) : active);
   if (atLeast === 0 && places.size === active.length && !places.has(undefined)) return [];
-  const ranked = rankForDeletion(active, nowMs);
-  if (!isIndexed(job)) return ranked.slice(0, Math.min(atLeast, BURST_PODS));
+  const ranked = rankPodsForDeletion(active, nowMs);
+  if (!isIndexedJob(job)) return ranked.slice(0, Math.min(atLeast, BURST_PODS_MAX));
   const seen = new Set<number>();
   const misplaced = new Set<Pod>();
   // Of several Pods with the same index, keep the one ranked last for deletion.
@@ -340,7 +350,7 @@ function surplusOf({ job, active, nowMs }: Work, atLeast: number): Pod[] {
     else seen.add(index);
   }
   const others = ranked.filter((pod) => !misplaced.has(pod)).slice(0, Math.max(0, atLeast - misplaced.size));
-  return [...misplaced, ...others].slice(0, BURST_PODS);
+  return [...misplaced, ...others].slice(0, BURST_PODS_MAX);
 }
 
 /**
@@ -350,10 +360,10 @@ function remainingBackoffMs(job: Job, pods: readonly Pod[], nowMs: number): numb
   let succeededMs = 0;
   const failures: number[] = [];
   for (const pod of pods) {
-    if (pod.status?.phase === 'Succeeded') succeededMs = Math.max(succeededMs, finishedAtMs(pod));
+    if (pod.status?.phase === 'Succeeded') succeededMs = Math.max(succeededMs, podFinishedAtMs(pod));
     // Skip Pods that this controller deleted, which no longer have the tracking finalizer.
-    else if (isFailed(job, pod) && (isTracked(pod) || pod.metadata.deletionTimestamp === undefined))
-      failures.push(finishedAtMs(pod));
+    else if (isFailedJobPod(job, pod) && (hasTrackingFinalizer(pod) || pod.metadata.deletionTimestamp === undefined))
+      failures.push(podFinishedAtMs(pod));
   }
   const since = failures.filter((atMs) => atMs > succeededMs);
   return since.length === 0 ? 0 : remainingMs(since.length, Math.max(...since), nowMs);
@@ -361,6 +371,6 @@ function remainingBackoffMs(job: Job, pods: readonly Pod[], nowMs: number): numb
 
 function remainingMs(failures: number, lastMs: number, nowMs: number): number {
   if (failures === 0) return 0;
-  const wholeMs = backoffMs({ firstMs: POD_BACKOFF_MS, maxMs: POD_BACKOFF_MS_MAX }, failures);
+  const wholeMs = backoffMs({ firstMs: JOB_POD_BACKOFF_MS, maxMs: JOB_POD_BACKOFF_MS_MAX }, failures);
   return untilDueMs(lastMs, wholeMs, nowMs);
 }

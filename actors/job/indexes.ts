@@ -3,7 +3,7 @@
  * 100,000 indexes.
  */
 
-export class Indexes {
+export class CompletionIndexSet {
   /** Inclusive ranges in ascending order, neither adjacent nor overlapping. */
   readonly #ranges: readonly (readonly [number, number])[];
 
@@ -12,13 +12,13 @@ export class Indexes {
   }
 
   /** Parses the indexes below `completions`; parts that cannot be read are left out. */
-  static parse(text: string | undefined, completions: number): Indexes {
+  static parse(text: string | undefined, completions: number): CompletionIndexSet {
     const ranges = (text ?? '').split(',').flatMap((part): [number, number][] => {
       const [, from, to = from] = /^(\d+)(?:-(\d+))?$/.exec(part) ?? [];
       if (from === undefined || Number(from) >= completions) return [];
       return [[Number(from), Math.min(Number(to), completions - 1)]];
     });
-    return new Indexes(merged(ranges));
+    return new CompletionIndexSet(merged(ranges));
   }
 
   get count(): number {
@@ -39,7 +39,7 @@ export class Indexes {
   }
 
   /** The number of indexes that both sets have. */
-  countIn(others: Indexes): number {
+  countIn(others: CompletionIndexSet): number {
     let count = 0;
     let at = 0;
     for (const [from, to] of this.#ranges) {
@@ -52,13 +52,15 @@ export class Indexes {
     return count;
   }
 
-  union(others: Indexes): Indexes {
-    return new Indexes(merged([...this.#ranges, ...others.#ranges]));
+  union(others: CompletionIndexSet): CompletionIndexSet {
+    return new CompletionIndexSet(merged([...this.#ranges, ...others.#ranges]));
   }
 
-  with(indexes: readonly number[]): Indexes {
+  with(indexes: readonly number[]): CompletionIndexSet {
     if (indexes.length === 0) return this;
-    return new Indexes(merged([...this.#ranges, ...indexes.map((index): [number, number] => [index, index])]));
+    return new CompletionIndexSet(
+      merged([...this.#ranges, ...indexes.map((index): [number, number] => [index, index])]),
+    );
   }
 
   /** Returns the first `count` indexes below `end` that are neither in this set nor in `taken`. */

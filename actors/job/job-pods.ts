@@ -1,9 +1,9 @@
 /** Removes the tracking finalizer from Pods whose Job is deleted, since their termination will never be counted. */
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { type ControlLoop, keyedLoop } from '#actors/controllers/control-loop.ts';
-import { CONTROLLER } from '#actors/controllers/informers.ts';
-import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
-import { isTracked } from '#actors/job/pods.ts';
+import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
+import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { hasTrackingFinalizer } from '#actors/job/pods.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { controllerOf, type OwnerReference } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
@@ -11,7 +11,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { JOBS } from '#src/api/resources.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { release } from './jobs.ts';
+import { removeTrackingFinalizer } from './jobs.ts';
 
 export function releaseJobPods(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
@@ -26,7 +26,7 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
    * Job are left to the garbage collector, whose deletion would lose a race with this write.
    */
   const isLeft = (pod: Pod): boolean => {
-    if (!isTracked(pod) || released.has(pod.metadata.uid ?? '')) return false;
+    if (!hasTrackingFinalizer(pod) || released.has(pod.metadata.uid ?? '')) return false;
     const owner = controllerOf(pod);
     if (owner?.kind !== 'Job') return true;
     const job = jobs.get(pod.metadata.namespace, owner.name);
@@ -40,7 +40,7 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
     const { uid = '' } = pod.metadata;
     released.add(uid);
     try {
-      await write(term, release(pod));
+      await write(term, removeTrackingFinalizer(pod));
     } catch (error) {
       released.delete(uid);
       throw error;
@@ -73,22 +73,23 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
     }
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'job-pods',
-    workers: LOT_WRITES_MAX,
+    workers: BATCH_WRITES_MAX,
     keys: () => informers.pods.list().filter(isLeft).map(objectKey),
     handle,
     outdated: ['NotFound'],
   });
-  const look = (pod: Pod): void => {
+  const enqueueIfAbandoned = (pod: Pod): void => {
     if (isLeft(pod)) loop.look(objectKey(pod));
   };
   informers.pods.onChange((type, pod) => {
-    if (type === 'DELETED' || !isTracked(pod)) released.delete(pod.metadata.uid ?? '');
-    if (type !== 'DELETED') look(pod);
+    if (type === 'DELETED' || !hasTrackingFinalizer(pod)) released.delete(pod.metadata.uid ?? '');
+    if (type !== 'DELETED') enqueueIfAbandoned(pod);
   });
   jobs.onChange((type, job) => {
-    if (type === 'DELETED') informers.pods.byIndex(CONTROLLER, job.metadata.uid ?? '').forEach(look);
+    if (type === 'DELETED')
+      informers.pods.byIndex(CONTROLLER_INDEX, job.metadata.uid ?? '').forEach(enqueueIfAbandoned);
   });
   return {
     ...loop,

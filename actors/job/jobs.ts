@@ -1,56 +1,58 @@
 /** The Job controller, which runs Pods to completion. The decisions are in life.ts. */
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER } from '#actors/controllers/informers.ts';
-import { createPods, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
-import { owned } from '#actors/controllers/wakes.ts';
-import { jobFacts, type JobInput } from '#actors/job/facts.ts';
-import { INDEX_STATES, type JobIntent, jobMachine } from '#actors/job/life.ts';
-import { TRACKING } from '#actors/job/pods.ts';
+import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
+import { buildPodMetadataPatch, createPods, deletePods } from '#actors/controllers/pod-writes.ts';
+import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
+import { type JobInput, observeJob } from '#actors/job/facts.ts';
+import { JOB_INDEX_STATES, type JobIntent, jobMachine } from '#actors/job/life.ts';
+import { JOB_TRACKING_FINALIZER } from '#actors/job/pods.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { JOBS, PODS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
-import { podOf } from './pod.ts';
+import { buildJobPod } from './pod.ts';
 
-export const jobs = defineMachineController<Job, JobInput, JobIntent>({
+export const jobController = defineMachineController<Job, JobInput, JobIntent>({
   kind: 'Job',
   apiVersion: 'batch/v1',
   resource: JOBS,
   component: 'job-controller',
-  wakes: [owned(PODS)],
+  wakes: [wakeOwnerOf(PODS)],
   observe: (job, { pods }) => ({
     job,
     pods: [
-      ...pods.byIndex(CONTROLLER, job.metadata.uid ?? ''),
-      ...pods.byIndex(CONTROLLER, `orphan/${job.metadata.namespace ?? ''}`),
+      ...pods.byIndex(CONTROLLER_INDEX, job.metadata.uid ?? ''),
+      ...pods.byIndex(CONTROLLER_INDEX, `orphan/${job.metadata.namespace ?? ''}`),
     ],
   }),
-  facts: jobFacts,
+  facts: observeJob,
   machine: jobMachine,
-  partLife: INDEX_STATES,
+  partLife: JOB_INDEX_STATES,
   perform: {
     createPods: ({ count, places }, act) =>
       createPods(
         act,
-        Array.from({ length: count }, (_, at) => podOf(act.object, places?.[at])),
+        Array.from({ length: count }, (_, at) => buildJobPod(act.object, places?.[at])),
       ),
     async deletePods({ pods, counted }, act) {
       // Pods that are not counted would otherwise keep waiting for their finalizer to be removed.
-      if (!counted) await act.write(pods.map(release));
+      if (!counted) await act.write(pods.map(removeTrackingFinalizer));
       await deletePods(act, pods);
     },
     async releasePods({ pods }, act) {
-      await act.write(pods.map(release));
+      await act.write(pods.map(removeTrackingFinalizer));
     },
     async claimPods({ adopt, disown }, act) {
       const owner = controllerReference({ ...act.object, apiVersion: 'batch/v1', kind: 'Job' });
       await act.write([
-        ...adopt.map((pod) => patchOf(pod, { ownerReferences: [owner], finalizers: [TRACKING] })),
+        ...adopt.map((pod) =>
+          buildPodMetadataPatch(pod, { ownerReferences: [owner], finalizers: [JOB_TRACKING_FINALIZER] }),
+        ),
         ...disown.map((pod) =>
-          patchOf(pod, {
+          buildPodMetadataPatch(pod, {
             ownerReferences: [{ $patch: 'delete', uid: owner.uid }],
-            '$deleteFromPrimitiveList/finalizers': [TRACKING],
+            '$deleteFromPrimitiveList/finalizers': [JOB_TRACKING_FINALIZER],
           }),
         ),
       ]);
@@ -64,6 +66,6 @@ export const jobs = defineMachineController<Job, JobInput, JobIntent>({
 });
 
 /** Builds the patch that removes the tracking finalizer from a Pod that is already counted or need not be. */
-export function release(pod: Pod): Write {
-  return patchOf(pod, { '$deleteFromPrimitiveList/finalizers': [TRACKING] });
+export function removeTrackingFinalizer(pod: Pod): Write {
+  return buildPodMetadataPatch(pod, { '$deleteFromPrimitiveList/finalizers': [JOB_TRACKING_FINALIZER] });
 }

@@ -3,12 +3,12 @@
  * After kubernetes/pkg/controller/job (syncJob, manageJob) and ttlafterfinished, 1.36.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { AboutState } from '../life.ts';
-import { setupLifecycle, timer } from '../machine.ts';
-import type { IndexState, JobFacts, Place } from './facts.ts';
+import type { StateDescription } from '../life.ts';
+import { setupLifecycle, startTimerAction } from '../machine.ts';
+import type { JobIndexSlot, JobIndexState, JobObservation } from './facts.ts';
 
 export type JobIntent =
-  | { readonly kind: 'createPods'; readonly count: number; readonly places: readonly Place[] | undefined }
+  | { readonly kind: 'createPods'; readonly count: number; readonly places: readonly JobIndexSlot[] | undefined }
   /** `counted` is true if the termination of these Pods still has to be counted. */
   | { readonly kind: 'deletePods'; readonly pods: readonly Pod[]; readonly counted: boolean }
   | { readonly kind: 'releasePods'; readonly pods: readonly Pod[] }
@@ -17,7 +17,7 @@ export type JobIntent =
 
 const AFTER_THE_END = ['ending', 'expiring', 'idle'];
 
-export const jobMachine = setupLifecycle<JobFacts, JobIntent>()({
+export const jobMachine = setupLifecycle<JobObservation, JobIntent>()({
   id: 'job',
   intents: ['claimPods', 'createPods', 'deletePods', 'releasePods', 'deleteJob'],
   guards: {
@@ -85,7 +85,7 @@ export const jobMachine = setupLifecycle<JobFacts, JobIntent>()({
       always: [
         { guard: 'hasPodsToRelease', target: 'ending', actions: ['releasePods'] },
         { guard: 'hasExpired', target: 'expiring', actions: ['deleteJob'] },
-        { guard: 'hasTimeToLive', target: 'expiring', actions: [timer('untilExpiry')] },
+        { guard: 'hasTimeToLive', target: 'expiring', actions: [startTimerAction('untilExpiry')] },
         { target: 'idle' },
       ],
     },
@@ -94,7 +94,7 @@ export const jobMachine = setupLifecycle<JobFacts, JobIntent>()({
     scaling: { meta: { waitsFor: 'its Pods to be created or deleted' } },
     waiting: {
       meta: { waitsFor: 'the back-off before the next attempt' },
-      entry: ['writeStatus', timer('untilBackoffEnds')],
+      entry: ['writeStatus', startTimerAction('untilBackoffEnds')],
     },
     running: { meta: { waitsFor: ({ active }) => `${active.length} Pods to finish` }, entry: ['writeStatus'] },
     suspended: { meta: { waitsFor: 'spec.suspend to be false' }, entry: ['writeStatus'] },
@@ -104,7 +104,7 @@ export const jobMachine = setupLifecycle<JobFacts, JobIntent>()({
   },
 });
 
-export const INDEX_STATES: Record<IndexState, AboutState> = {
+export const JOB_INDEX_STATES: Record<JobIndexState, StateDescription> = {
   running: { next: ['retrying', 'succeeded', 'failed'] },
   retrying: { next: ['running', 'failed'] },
   succeeded: { next: [] },

@@ -1,9 +1,9 @@
 /** Returns the decisions of a Job's machine as a plain value, for callers that have no controller. */
-import { planOf } from '../machine-step.ts';
-import type { Plan, WatchedNow } from '../plan.ts';
-import { jobFacts, type JobInput } from './facts.ts';
+import { planFromMachine } from '../machine-step.ts';
+import type { ClockedPlanContext, ReconcilePlan } from '../plan.ts';
+import { type JobInput, observeJob } from './facts.ts';
 import { type JobIntent, jobMachine } from './life.ts';
 
-export function planJob(input: JobInput, now: WatchedNow): Plan<JobIntent> {
-  return planOf(jobMachine, jobFacts(input, now));
+export function planJob(input: JobInput, now: ClockedPlanContext): ReconcilePlan<JobIntent> {
+  return planFromMachine(jobMachine, observeJob(input, now));
 }

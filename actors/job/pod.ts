@@ -1,7 +1,13 @@
 /** Builds the Pods of a Job. After kubernetes/pkg/controller/job (indexed_job_utils.go), 1.36. */
 import { failuresOfIndex } from '#actors/job/accounting.ts';
-import type { Place } from '#actors/job/facts.ts';
-import { COMPLETION_INDEX, countIn, INDEX_FAILURES, INDEX_IGNORED, TRACKING } from '#actors/job/pods.ts';
+import type { JobIndexSlot } from '#actors/job/facts.ts';
+import {
+  COMPLETION_INDEX_KEY,
+  INDEX_FAILURES_ANNOTATION,
+  INDEX_IGNORED_ANNOTATION,
+  JOB_TRACKING_FINALIZER,
+  readCountAnnotation,
+} from '#actors/job/pods.ts';
 import type { EnvVar } from '#src/api/objects/container.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -15,22 +21,22 @@ const INDEX_VARIABLE = 'JOB_COMPLETION_INDEX';
 const PREFIX_LENGTH_MAX = 58;
 
 /** Builds a Pod for a Job. `place` gives the completion index if the Job is indexed. */
-export function podOf(job: Job, place: Place | undefined): Pod {
+export function buildJobPod(job: Job, place: JobIndexSlot | undefined): Pod {
   const owner = { ...job, apiVersion: 'batch/v1', kind: 'Job' };
   const name = job.metadata.name ?? '';
   const template = job.spec?.template;
   const end = place === undefined ? '-' : `-${place.index}-`;
   const pod = podFromTemplate(owner, template, `${name.slice(0, PREFIX_LENGTH_MAX - end.length)}${end}`);
-  pod.metadata.finalizers = [...new Set([...(pod.metadata.finalizers ?? []), TRACKING])];
+  pod.metadata.finalizers = [...new Set([...(pod.metadata.finalizers ?? []), JOB_TRACKING_FINALIZER])];
   if (place === undefined) return pod;
   const index = String(place.index);
-  pod.metadata.annotations = { ...pod.metadata.annotations, [COMPLETION_INDEX]: index, ...historyOf(job, place) };
-  pod.metadata.labels = { ...pod.metadata.labels, [COMPLETION_INDEX]: index };
+  pod.metadata.annotations = { ...pod.metadata.annotations, [COMPLETION_INDEX_KEY]: index, ...historyOf(job, place) };
+  pod.metadata.labels = { ...pod.metadata.labels, [COMPLETION_INDEX_KEY]: index };
   if (pod.spec === undefined) return pod;
   pod.spec.hostname = `${name}-${index}`;
   const variable: EnvVar = {
     name: INDEX_VARIABLE,
-    valueFrom: { fieldRef: { fieldPath: `metadata.labels['${COMPLETION_INDEX}']` } },
+    valueFrom: { fieldRef: { fieldPath: `metadata.labels['${COMPLETION_INDEX_KEY}']` } },
   };
   for (const container of [...(pod.spec.initContainers ?? []), ...pod.spec.containers]) {
     if (container.env?.some((one) => one.name === INDEX_VARIABLE) !== true)
@@ -40,11 +46,14 @@ export function podOf(job: Job, place: Place | undefined): Pod {
 }
 
 /** Annotations with the number of earlier failures of the Pod's index. */
-function historyOf(job: Job, { after }: Place): Record<string, string> {
+function historyOf(job: Job, { after }: JobIndexSlot): Record<string, string> {
   if (job.spec?.backoffLimitPerIndex === undefined) return {};
-  if (after === undefined) return { [INDEX_FAILURES]: '0' };
+  if (after === undefined) return { [INDEX_FAILURES_ANNOTATION]: '0' };
   const failures = failuresOfIndex(job, after);
-  const isIgnored = failures === countIn(after, INDEX_FAILURES);
-  const ignored = countIn(after, INDEX_IGNORED) + (isIgnored ? 1 : 0);
-  return { [INDEX_FAILURES]: String(failures), ...(ignored > 0 ? { [INDEX_IGNORED]: String(ignored) } : {}) };
+  const isIgnored = failures === readCountAnnotation(after, INDEX_FAILURES_ANNOTATION);
+  const ignored = readCountAnnotation(after, INDEX_IGNORED_ANNOTATION) + (isIgnored ? 1 : 0);
+  return {
+    [INDEX_FAILURES_ANNOTATION]: String(failures),
+    ...(ignored > 0 ? { [INDEX_IGNORED_ANNOTATION]: String(ignored) } : {}),
+  };
 }

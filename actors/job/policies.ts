@@ -1,17 +1,17 @@
 /** Evaluates a Job's podFailurePolicy and successPolicy. The first matching rule decides. */
 import type { Job, PodFailurePolicyOnExitCodesRequirement } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Indexes } from './indexes.ts';
+import { CompletionIndexSet } from './indexes.ts';
 
-export interface FailureVerdict {
+export interface PodFailurePolicyResult {
   readonly action: string | undefined;
   /** The message with which the whole Job fails, if the matching rule fails it. */
   readonly failsJob: string | undefined;
 }
 
-const NO_RULE: FailureVerdict = { action: undefined, failsJob: undefined };
+const NO_RULE: PodFailurePolicyResult = { action: undefined, failsJob: undefined };
 
-export function judgeFailure({ spec }: Job, pod: Pod): FailureVerdict {
+export function matchPodFailurePolicy({ spec }: Job, pod: Pod): PodFailurePolicyResult {
   const name = `${pod.metadata.namespace ?? ''}/${pod.metadata.name ?? ''}`;
   for (const [at, { action, onExitCodes, onPodConditions = [] }] of (spec?.podFailurePolicy?.rules ?? []).entries()) {
     const end = `matching ${action} rule at index ${at}`;
@@ -44,10 +44,11 @@ function containerWith(
 }
 
 /** Evaluates the successPolicy. Returns a message that names the matching rule, or undefined if none matches. */
-export function judgeSuccess({ spec }: Job, succeeded: Indexes): string | undefined {
+export function matchSuccessPolicy({ spec }: Job, succeeded: CompletionIndexSet): string | undefined {
   if (succeeded.count === 0) return undefined;
   for (const [at, { succeededIndexes, succeededCount }] of (spec?.successPolicy?.rules ?? []).entries()) {
-    const wanted = succeededIndexes === undefined ? undefined : Indexes.parse(succeededIndexes, spec?.completions ?? 0);
+    const wanted =
+      succeededIndexes === undefined ? undefined : CompletionIndexSet.parse(succeededIndexes, spec?.completions ?? 0);
     if (wanted?.count === 0) continue;
     const count = wanted === undefined ? succeeded.count : wanted.countIn(succeeded);
     if (count >= (succeededCount ?? wanted?.count ?? Number.POSITIVE_INFINITY)) return `Matched rules at index ${at}`;

@@ -3,30 +3,35 @@
  * a Service without a selector.
  */
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { SERVICE } from '#actors/controllers/informers.ts';
-import { named } from '#actors/controllers/wakes.ts';
+import { SERVICE_INDEX } from '#actors/controllers/informers.ts';
+import { wakeByKey } from '#actors/controllers/wakes.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import {
-  MIRROR_STATES,
+  ENDPOINTS_MIRROR_STATES,
+  type EndpointsMirrorInput,
+  type EndpointsMirrorPlan,
   MIRRORED_ADDRESSES_MAX,
-  type MirrorFacts,
-  type MirrorPlan,
-  planMirror,
+  planEndpointsMirror,
   type WriteMirrorIntent,
 } from './plan.ts';
 
-export const mirroredEndpoints = defineController<Endpoints, MirrorFacts, MirrorPlan, WriteMirrorIntent>({
+export const endpointsMirrorController = defineController<
+  Endpoints,
+  EndpointsMirrorInput,
+  EndpointsMirrorPlan,
+  WriteMirrorIntent
+>({
   kind: 'Endpoints',
   apiVersion: 'v1',
   resource: ENDPOINTS,
   component: 'endpoint-slice-mirroring-controller',
   wakes: [
-    named(SERVICES),
-    named(ENDPOINT_SLICES, ({ metadata }) => {
+    wakeByKey(SERVICES),
+    wakeByKey(ENDPOINT_SLICES, ({ metadata }) => {
       const service = metadata?.labels?.[SERVICE_NAME_LABEL];
       return service === undefined ? undefined : `${metadata?.namespace ?? ''}/${service}`;
     }),
@@ -34,10 +39,10 @@ export const mirroredEndpoints = defineController<Endpoints, MirrorFacts, Mirror
   observe: (endpoints, informers) => ({
     endpoints,
     service: informers.services.get(endpoints.metadata.namespace, endpoints.metadata.name ?? ''),
-    slices: informers.endpointSlices.byIndex(SERVICE, objectKey(endpoints)),
+    slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectKey(endpoints)),
   }),
-  plan: planMirror,
-  life: MIRROR_STATES,
+  plan: planEndpointsMirror,
+  life: ENDPOINTS_MIRROR_STATES,
   perform: {
     async writeMirror({ create, update, remove, invalid, skipped }, { note, write }) {
       const place = ({ metadata }: EndpointSlice) => ({

@@ -2,7 +2,7 @@
  * Plans the EndpointSlices that mirror the user-managed Endpoints of a Service without a selector, since clients of the
  * Service read only slices. Pure. After kubernetes/pkg/controller/endpointslicemirroring, 1.36.
  */
-import { TRIGGER_TIME } from '#actors/service/trigger-time.ts';
+import { TRIGGER_TIME_ANNOTATION } from '#actors/service/trigger-time.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type {
@@ -15,8 +15,8 @@ import type {
 } from '#src/api/objects/service.ts';
 import { LAST_APPLIED_ANNOTATION, SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';
 import type { StateTable } from '../life.ts';
-import type { Plan } from '../plan.ts';
-import { MANAGED_BY, newSlice } from '../service/plan.ts';
+import type { ReconcilePlan } from '../plan.ts';
+import { buildEndpointSlice, SLICE_MANAGED_BY_LABEL } from '../service/plan.ts';
 
 const MIRRORER = 'endpointslicemirroring-controller.k8s.io';
 /** The annotation of legacy Endpoints-based leader election, which rewrites the object every few seconds. */
@@ -24,9 +24,9 @@ const LEADER = 'control-plane.alpha.kubernetes.io/leader';
 /** The maximum number of addresses mirrored from one subset. */
 export const MIRRORED_ADDRESSES_MAX = 1_000;
 /** Annotations of the Endpoints object that are not copied to its slices. */
-const OWN_ANNOTATIONS = new Set([TRIGGER_TIME, LAST_APPLIED_ANNOTATION]);
+const OWN_ANNOTATIONS = new Set([TRIGGER_TIME_ANNOTATION, LAST_APPLIED_ANNOTATION]);
 
-export interface MirrorFacts {
+export interface EndpointsMirrorInput {
   endpoints: Endpoints;
   service: Service | undefined;
   /** The slices with the Service's name as label. Slices that others manage are left alone. */
@@ -44,12 +44,12 @@ export interface WriteMirrorIntent {
   readonly skipped: number;
 }
 
-export const MIRROR_STATES = {
+export const ENDPOINTS_MIRROR_STATES = {
   writing: { waitsFor: 'its EndpointSlices to be written' },
   settled: { isSettled: true },
 } as const satisfies StateTable;
 
-export interface MirrorPlan extends Plan<WriteMirrorIntent, keyof typeof MIRROR_STATES> {
+export interface EndpointsMirrorPlan extends ReconcilePlan<WriteMirrorIntent, keyof typeof ENDPOINTS_MIRROR_STATES> {
   readonly isMirrored: boolean;
 }
 
@@ -59,9 +59,10 @@ interface Group {
   endpoints: Map<string, Endpoint>;
 }
 
-export function planMirror({ endpoints, service, slices }: MirrorFacts): MirrorPlan {
+export function planEndpointsMirror({ endpoints, service, slices }: EndpointsMirrorInput): EndpointsMirrorPlan {
   const existing = slices.filter(
-    ({ metadata }) => metadata.labels?.[MANAGED_BY] === MIRRORER && metadata.deletionTimestamp === undefined,
+    ({ metadata }) =>
+      metadata.labels?.[SLICE_MANAGED_BY_LABEL] === MIRRORER && metadata.deletionTimestamp === undefined,
   );
   const isMirrored = isForMirror(endpoints) && service !== undefined && !hasSelector(service);
   const { groups, invalid, skipped } = isMirrored ? groupsOf(endpoints) : { groups: [], invalid: 0, skipped: 0 };
@@ -146,10 +147,10 @@ function keyOf(addressType: string, ports: readonly EndpointPort[]): string {
 function sliceOf(endpoints: Endpoints, { addressType, ports, endpoints: byAddress }: Group): EndpointSlice {
   const { name = '', labels, annotations = {} } = endpoints.metadata;
   const shown = Object.entries(annotations).filter(([key]) => !OWN_ANNOTATIONS.has(key));
-  return newSlice(
+  return buildEndpointSlice(
     { ...endpoints, apiVersion: 'v1', kind: 'Endpoints' },
     {
-      labels: { ...labels, [SERVICE_NAME_LABEL]: name, [MANAGED_BY]: MIRRORER },
+      labels: { ...labels, [SERVICE_NAME_LABEL]: name, [SLICE_MANAGED_BY_LABEL]: MIRRORER },
       annotations: Object.fromEntries(shown),
     },
     { addressType, endpoints: [...byAddress.values()], ports },

@@ -4,15 +4,15 @@
  * kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
 import { isFenced } from '#actors/controllers/actor-host.ts';
-import { oncePerStorage } from '#actors/controllers/custom-informers.ts';
-import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { uniqueKindsByStorage } from '#actors/controllers/custom-informers.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Kind } from '#src/api/kinds.ts';
 import { resourceName } from '#src/api/resources.ts';
 import type { Client, Write } from '#src/client/client.ts';
 
 /** The result of this leader's last sweep of a namespace. */
-export interface Sweep {
+export interface NamespaceSweep {
   /** The number of objects by resource (`pods`), including those that were just deleted. */
   readonly remaining: Readonly<Record<string, number>>;
   /** The number of remaining objects that have each finalizer. */
@@ -25,10 +25,10 @@ export interface Sweep {
   readonly ageMs: number;
 }
 
-export type Swept = Omit<Sweep, 'ageMs'>;
+export type NamespaceSweepResult = Omit<NamespaceSweep, 'ageMs'>;
 
 /** The number of objects that are listed and deleted in one batch. */
-export const SWEEP_PAGE_OBJECTS = LOT_WRITES_MAX;
+export const SWEEP_PAGE_OBJECTS = BATCH_WRITES_MAX;
 /** The finalizers that belong to a deletion policy: a deletion with another policy removes them. */
 const OF_POLICIES: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion']);
 
@@ -42,14 +42,14 @@ interface Sweeping {
 }
 
 /** `isHeld` is true if Pods may remain, so that the other kinds were not deleted yet. */
-type KindSwept = Omit<Sweep, 'ageMs'> & { isHeld: boolean };
+type KindSwept = Omit<NamespaceSweep, 'ageMs'> & { isHeld: boolean };
 
 /**
  * Deletes the namespace's locally stored content kind by kind, and reports what is left and why. Pods are deleted
  * first, and other objects remain until the last Pod is gone: without its NetworkPolicies, a slowly terminating Pod
  * would have unrestricted network access.
  */
-export async function sweepContent(sweeping: Sweeping): Promise<KindSwept> {
+export async function deleteNamespaceContent(sweeping: Sweeping): Promise<KindSwept> {
   const { client, namespace } = sweeping;
   const remaining: Record<string, number> = {};
   const finalizers: Record<string, number> = {};
@@ -123,5 +123,5 @@ function contentKinds(kinds: readonly Kind[]): Kind[] {
     (kind) => kind.namespaced && kind.verbs.includes('list') && kind.verbs.includes('delete'),
   );
   const rank = (kind: Kind): number => (isPods(kind) ? 0 : kind.resource === 'events' ? 2 : 1);
-  return oncePerStorage(stored).toSorted((a, b) => rank(a) - rank(b));
+  return uniqueKindsByStorage(stored).toSorted((a, b) => rank(a) - rank(b));
 }

@@ -2,25 +2,25 @@
  * One sweep of a terminating namespace, which deletes its content in this cluster's store and on aggregated API
  * servers. After kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
-import type { ApiService } from '#actors/controllers/api-services.ts';
+import type { ApiServiceObject } from '#actors/controllers/api-services.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { API_SERVICES, CONFIG_MAPS, NAMESPACES } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import { imageListWithoutNamespace } from '#src/client/loaded-images.ts';
-import { sweepContent, type Swept } from './namespace-content.ts';
+import { deleteNamespaceContent, type NamespaceSweepResult } from './namespace-content.ts';
 import { sweepRemoteContent } from './remote-content.ts';
 
 export async function sweepNamespace(
   context: ControllerContext,
   { name, uid, write }: { name: string; uid: string; write: (writes: readonly Write[]) => Promise<unknown> },
-): Promise<Swept> {
+): Promise<NamespaceSweepResult> {
   const servers = serversOfOthers(context);
-  const isInside = ({ spec }: ApiService): boolean => spec?.service?.namespace === name;
+  const isInside = ({ spec }: ApiServiceObject): boolean => spec?.service?.namespace === name;
   // An API server inside the namespace is deleted with it, so its content is deleted first.
   const inside = await sweepServers(context, { name, uid }, servers.filter(isInside));
-  const stored = await sweepContent({ client: context.client, namespace: name, write });
+  const stored = await deleteNamespaceContent({ client: context.client, namespace: name, write });
   if (stored.isHeld) return together([inside, stored]);
   // A later namespace of this name must not run the images that were loaded for this one.
   const imageList = await imageListWithoutNamespace(context.client, name);
@@ -30,8 +30,8 @@ export async function sweepNamespace(
 }
 
 /** Returns the APIServices of aggregated API servers, except for groups that this API server serves itself. */
-function serversOfOthers({ client, informers }: ControllerContext): ApiService[] {
-  const all = informers.whole<ApiService>(API_SERVICES).list();
+function serversOfOthers({ client, informers }: ControllerContext): ApiServiceObject[] {
+  const all = informers.whole<ApiServiceObject>(API_SERVICES).list();
   const remote = all.filter(({ spec }) => spec?.service !== undefined);
   if (remote.length === 0) return remote;
   const own = new Set(client.kinds().map(({ group, version }) => `${group}/${version}`));
@@ -41,8 +41,8 @@ function serversOfOthers({ client, informers }: ControllerContext): ApiService[]
 async function sweepServers(
   { askApi, readApi, client }: ControllerContext,
   { name, uid }: { name: string; uid: string },
-  servers: readonly ApiService[],
-): Promise<Swept> {
+  servers: readonly ApiServiceObject[],
+): Promise<NamespaceSweepResult> {
   if (servers.length === 0 || askApi === undefined || readApi === undefined) return together([]);
   const confirm = async (): Promise<void> => {
     const { metadata } = await client.get<Namespace>(NAMESPACES, name);
@@ -51,7 +51,7 @@ async function sweepServers(
   return await sweepRemoteContent({ servers, namespace: name, askApi, readApi, confirm });
 }
 
-function together(sweeps: readonly Swept[]): Swept {
+function together(sweeps: readonly NamespaceSweepResult[]): NamespaceSweepResult {
   const finalizers: Record<string, number> = {};
   for (const [name, count] of sweeps.flatMap((one) => Object.entries(one.finalizers)))
     finalizers[name] = (finalizers[name] ?? 0) + count;

@@ -1,17 +1,17 @@
 /** The Namespace controller, which empties a deleted namespace and then removes it. The decisions are in plan.ts. */
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
-import { NAMESPACE } from '#actors/controllers/informers.ts';
-import type { Wake } from '#actors/controllers/wakes.ts';
+import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import type { WakeSource } from '#actors/controllers/wakes.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
 import { NAMESPACE_STATES } from './life.ts';
-import type { Sweep } from './namespace-content.ts';
+import type { NamespaceSweep } from './namespace-content.ts';
 import { sweepNamespace } from './namespace-sweep.ts';
-import { type NamespaceFacts, type NamespaceIntent, type NamespacePlan, planNamespace } from './plan.ts';
+import { type NamespaceInput, type NamespaceIntent, type NamespacePlan, planNamespace } from './plan.ts';
 
-type Swept = Omit<Sweep, 'ageMs'>;
+type Swept = Omit<NamespaceSweep, 'ageMs'>;
 
-export const namespaces: Controller = {
+export const namespaceController: Controller = {
   reads: [NAMESPACES],
   host(context) {
     const { informers, clock } = context;
@@ -25,10 +25,10 @@ export const namespaces: Controller = {
      * starts at once.
      */
     const ageOf = (name: string, { atMs, remaining }: Swept & { atMs: number }): number => {
-      const podsGone = (remaining['pods'] ?? 0) > 0 && informers.pods.byIndex(NAMESPACE, name).length === 0;
+      const podsGone = (remaining['pods'] ?? 0) > 0 && informers.pods.byIndex(NAMESPACE_INDEX, name).length === 0;
       return podsGone ? Number.MAX_SAFE_INTEGER : clock.monotonicMs() - atMs;
     };
-    return defineController<Namespace, NamespaceFacts, NamespacePlan, NamespaceIntent>({
+    return defineController<Namespace, NamespaceInput, NamespacePlan, NamespaceIntent>({
       kind: 'Namespace',
       apiVersion: 'v1',
       resource: NAMESPACES,
@@ -60,7 +60,7 @@ export const namespaces: Controller = {
   },
 };
 
-function podsOfDeleted(): Wake {
+function podsOfDeleted(): WakeSource {
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
       const name = pod.metadata.namespace ?? '';

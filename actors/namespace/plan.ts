@@ -4,36 +4,39 @@
  */
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { Namespace, NamespaceCondition } from '#src/api/objects/namespace.ts';
-import type { Now, Plan } from '../plan.ts';
-import type { Content, NamespaceState } from './life.ts';
-import type { Sweep } from './namespace-content.ts';
+import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import type { NamespaceState, RemainingNamespaceContent } from './life.ts';
+import type { NamespaceSweep } from './namespace-content.ts';
 
 /** The interval between sweeps of a namespace that still has content. */
-export const SWEEP_AGAIN_MS = 5_000;
+export const NAMESPACE_SWEEP_INTERVAL_MS = 5_000;
 
-export interface NamespaceFacts {
+export interface NamespaceInput {
   readonly namespace: Namespace;
-  readonly sweep: Sweep | undefined;
+  readonly sweep: NamespaceSweep | undefined;
 }
 
 export type NamespaceIntent = { readonly kind: 'deleteContent' } | { readonly kind: 'finalize' };
 
-export type NamespacePlan = Plan<NamespaceIntent, NamespaceState> & Content;
+export type NamespacePlan = ReconcilePlan<NamespaceIntent, NamespaceState> & RemainingNamespaceContent;
 
-export function planNamespace({ namespace, sweep }: NamespaceFacts, { nowMs }: Pick<Now, 'nowMs'>): NamespacePlan {
+export function planNamespace(
+  { namespace, sweep }: NamespaceInput,
+  { nowMs }: Pick<PlanContext, 'nowMs'>,
+): NamespacePlan {
   const left = { remaining: sweep?.remaining ?? {}, undiscovered: sweep?.undiscovered ?? [] };
   const { metadata, spec, status } = namespace;
   if (metadata.deletionTimestamp === undefined) return { state: 'active', ...left, intents: [] };
   if (spec?.finalizers?.includes('kubernetes') !== true) return { state: 'finalized', ...left, intents: [] };
   if (sweep !== undefined && isEmpty(sweep)) return { state: 'finalizing', ...left, intents: [{ kind: 'finalize' }] };
-  if (sweep === undefined || sweep.ageMs >= SWEEP_AGAIN_MS)
+  if (sweep === undefined || sweep.ageMs >= NAMESPACE_SWEEP_INTERVAL_MS)
     return { state: 'emptying', ...left, intents: [{ kind: 'deleteContent' }] };
   const conditions = namespaceConditions(namespace, sweep, nowMs);
   return {
     state: 'waiting',
     ...left,
     intents: [],
-    wakeAfterMs: SWEEP_AGAIN_MS - sweep.ageMs,
+    wakeAfterMs: NAMESPACE_SWEEP_INTERVAL_MS - sweep.ageMs,
     ...(conditions === undefined ? {} : { status: { ...status, phase: 'Terminating', conditions } }),
   };
 }
@@ -44,12 +47,12 @@ export function planNamespace({ namespace, sweep }: NamespaceFacts, { nowMs }: P
  */
 export function namespaceConditions(
   namespace: Namespace,
-  sweep: Sweep,
+  sweep: NamespaceSweep,
   nowMs: number,
 ): NamespaceCondition[] | undefined {
   const resources = Object.entries(sweep.remaining).filter(([, count]) => count > 0);
   const finalizers = Object.entries(sweep.finalizers).filter(([, count]) => count > 0);
-  const say = (type: string, status: boolean, reason: string, message: string): NamespaceCondition => {
+  const buildCondition = (type: string, status: boolean, reason: string, message: string): NamespaceCondition => {
     const before = namespace.status?.conditions?.find((condition) => condition.type === type);
     const value = status ? 'True' : 'False';
     const lastTransitionTime = before?.status === value ? before.lastTransitionTime : undefined;
@@ -57,48 +60,53 @@ export function namespaceConditions(
   };
   const conditions = [
     sweep.undiscovered.length === 0
-      ? say('NamespaceDeletionDiscoveryFailure', false, 'ResourcesDiscovered', 'All resources successfully discovered')
-      : say(
+      ? buildCondition(
+          'NamespaceDeletionDiscoveryFailure',
+          false,
+          'ResourcesDiscovered',
+          'All resources successfully discovered',
+        )
+      : buildCondition(
           'NamespaceDeletionDiscoveryFailure',
           true,
           'DiscoveryFailed',
           `Discovery failed for some groups, ${sweep.undiscovered.length} failing: unable to retrieve the complete list of server APIs: ${sweep.undiscovered.map((name) => `${name}: stale GroupVersion discovery: ${name}`).join(', ')}`,
         ),
-    say(
+    buildCondition(
       'NamespaceDeletionGroupVersionParsingFailure',
       false,
       'ParsedGroupVersions',
       'All legacy kube types successfully parsed',
     ),
     sweep.failures.length === 0
-      ? say(
+      ? buildCondition(
           'NamespaceDeletionContentFailure',
           false,
           'ContentDeleted',
           'All content successfully deleted, may be waiting on finalization',
         )
-      : say(
+      : buildCondition(
           'NamespaceDeletionContentFailure',
           true,
           'ContentDeletionFailed',
           `Failed to delete all resource types, ${sweep.failures.length} remaining: ${sweep.failures.join(', ')}`,
         ),
     resources.length === 0
-      ? say('NamespaceContentRemaining', false, 'ContentRemoved', 'All content successfully removed')
-      : say(
+      ? buildCondition('NamespaceContentRemaining', false, 'ContentRemoved', 'All content successfully removed')
+      : buildCondition(
           'NamespaceContentRemaining',
           true,
           'SomeResourcesRemain',
           `Some resources are remaining: ${resources.map(([name, count]) => `${dotted(name)} has ${count} resource instances`).join(', ')}`,
         ),
     finalizers.length === 0
-      ? say(
+      ? buildCondition(
           'NamespaceFinalizersRemaining',
           false,
           'ContentHasNoFinalizers',
           'All content-preserving finalizers finished',
         )
-      : say(
+      : buildCondition(
           'NamespaceFinalizersRemaining',
           true,
           'SomeFinalizersRemain',
@@ -114,7 +122,7 @@ function dotted(name: string): string {
 }
 
 /** Returns true if every API server responded and no content was found. */
-function isEmpty({ remaining, failures, undiscovered }: Sweep): boolean {
+function isEmpty({ remaining, failures, undiscovered }: NamespaceSweep): boolean {
   return total(remaining) === 0 && failures.length === 0 && undiscovered.length === 0;
 }
 

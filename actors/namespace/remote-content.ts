@@ -3,12 +3,12 @@
  * its objects itself.
  * After kubernetes/pkg/controller/namespace/deletion, 1.36.
  */
-import type { ApiService } from '#actors/controllers/api-services.ts';
-import type { AskApi, ControllerContext } from '#actors/controllers/context.ts';
+import type { ApiServiceObject } from '#actors/controllers/api-services.ts';
+import type { CallAggregatedApi, ControllerContext } from '#actors/controllers/context.ts';
 import { findCondition } from '#src/api/object.ts';
 import { resourceName } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Sweep } from './namespace-content.ts';
+import type { NamespaceSweep } from './namespace-content.ts';
 
 /**
  * The page size of a list. If objects must be deleted one by one, the next sweep handles those beyond the first page.
@@ -30,9 +30,9 @@ interface RemoteList {
 }
 
 interface RemoteSweeping {
-  servers: readonly ApiService[];
+  servers: readonly ApiServiceObject[];
   namespace: string;
-  askApi: AskApi;
+  askApi: CallAggregatedApi;
   readApi: NonNullable<ControllerContext['readApi']>;
   /**
    * Throws if the namespace is no longer the one to be emptied. This check is needed because aggregated servers do not
@@ -42,7 +42,7 @@ interface RemoteSweeping {
 }
 
 /** Deletes what can be deleted, and reports what is left and why. */
-export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit<Sweep, 'ageMs'>> {
+export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit<NamespaceSweep, 'ageMs'>> {
   const swept = { remaining: {} as Record<string, number>, finalizers: {} as Record<string, number> };
   const failures: string[] = [];
   const { found, undiscovered } = await discover(sweeping);
@@ -83,7 +83,7 @@ async function discover({ servers, namespace, readApi }: RemoteSweeping) {
 
 /** Returns the resources that a server lists in its discovery; undefined if it does not respond. */
 async function resourcesOf(
-  { spec, status }: ApiService,
+  { spec, status }: ApiServiceObject,
   readApi: RemoteSweeping['readApi'],
 ): Promise<string[] | undefined> {
   // Skip a server that is known to be unavailable, so that no time is lost.
@@ -113,21 +113,21 @@ async function deleteRemote(remote: Remote, sweeping: RemoteSweeping): Promise<v
  */
 async function tryDelete(remote: Remote, name: string, sweeping: RemoteSweeping): Promise<boolean> {
   const path = `${pathOf(remote, sweeping)}${name}`;
-  return (await ask(remote, { method: 'DELETE', path, body: DELETION }, sweeping)) !== undefined;
+  return (await requestRemote(remote, { method: 'DELETE', path, body: DELETION }, sweeping)) !== undefined;
 }
 
 /** Lists the objects of a resource; undefined if the server does not support listing it. */
 async function list(remote: Remote, sweeping: RemoteSweeping): Promise<RemoteList | undefined> {
   const path = `${pathOf(remote, sweeping)}?limit=${PAGE_OBJECTS}`;
-  return (await ask(remote, { method: 'GET', path }, sweeping)) as RemoteList | undefined;
+  return (await requestRemote(remote, { method: 'GET', path }, sweeping)) as RemoteList | undefined;
 }
 
 const pathOf = ({ resource }: Remote, { namespace }: RemoteSweeping): string =>
   `/namespaces/${namespace}/${encodeURIComponent(resource)}`;
 
-async function ask(
+async function requestRemote(
   { group, version }: Remote,
-  call: Pick<Parameters<AskApi>[0], 'method' | 'path' | 'body'>,
+  call: Pick<Parameters<CallAggregatedApi>[0], 'method' | 'path' | 'body'>,
   { askApi }: RemoteSweeping,
 ): Promise<object | undefined> {
   const answer = await askApi({ group, version, ...call });

@@ -8,7 +8,7 @@ import { NODES } from '#src/api/resources.ts';
 import { CACHE_TTL_ANNOTATION } from '#src/api/well-known.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 
 const LABELS = ['kubernetes.io/os', 'kubernetes.io/arch'];
 
@@ -23,9 +23,9 @@ function changeOf({ metadata: { labels = {}, annotations = {} } }: Node): object
   };
 }
 
-export function keepBetaLabels(context: ControllerContext): ControlLoop {
+export function createNodeBetaLabelController(context: ControllerContext): ControlLoop {
   const { nodes } = context.informers;
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'node-labels',
     keys: () =>
       nodes

@@ -5,15 +5,15 @@
  */
 import type { Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { type Attempts, setupLifecycle, timer } from '../machine.ts';
-import type { Observation } from '../plan.ts';
+import { type IntentRetryState, setupLifecycle, startTimerAction } from '../machine.ts';
+import type { ActorObservation } from '../plan.ts';
 
 /** The maximum number of Pods that one intent writes. The rest follow once these writes are observed. */
 const PODS_MAX = 500;
 /** The recheck interval while the state of other nodes holds back a node's evictions. */
 const RECHECK_MS = 5_000;
 
-export interface PodName {
+export interface PodIdentity {
   readonly namespace: string;
   readonly name: string;
   readonly uid: string;
@@ -21,14 +21,14 @@ export interface PodName {
 
 export type NodeIntent =
   | { readonly kind: 'writeTaints'; readonly taints: readonly Taint[] }
-  | { readonly kind: 'markPodsNotReady'; readonly pods: readonly PodName[] }
-  | { readonly kind: 'evictPods'; readonly pods: readonly PodName[] }
+  | { readonly kind: 'markPodsNotReady'; readonly pods: readonly PodIdentity[] }
+  | { readonly kind: 'evictPods'; readonly pods: readonly PodIdentity[] }
   /** Removes terminating Pods that no kubelet is left to stop. */
-  | { readonly kind: 'removePods'; readonly pods: readonly PodName[] };
+  | { readonly kind: 'removePods'; readonly pods: readonly PodIdentity[] };
 
-export type Readiness = 'True' | 'False' | 'Unknown';
+export type NodeReadyStatus = 'True' | 'False' | 'Unknown';
 
-export interface Evictions {
+export interface TaintEvictions {
   /** The Pods whose toleration time has expired. */
   readonly due: readonly Pod[];
   /** The time until the next Pod must be evicted; undefined if none will be. */
@@ -36,8 +36,8 @@ export interface Evictions {
 }
 
 /** The observation of a Node. `status` is set if the node is unresponsive and its conditions do not show that yet. */
-export interface NodeFacts extends Observation {
-  readonly ready: Readiness;
+export interface NodeObservation extends ActorObservation {
+  readonly ready: NodeReadyStatus;
   /** The remaining grace period of the node; 0 once it counts as unresponsive. */
   readonly graceLeftMs: number;
   /** True if this node and every other node are unresponsive. */
@@ -62,10 +62,10 @@ export interface NodeFacts extends Observation {
   /** Terminating Pods that no kubelet will stop. */
   readonly lostPods: readonly Pod[];
   /** Computes the due evictions. It is lazy, because the first call starts the timer of each taint. */
-  readonly evictions: () => Evictions;
+  readonly evictions: () => TaintEvictions;
 }
 
-export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
+export const nodeMachine = setupLifecycle<NodeObservation, NodeIntent>()({
   id: 'node',
   intents: ['writeTaints', 'markPodsNotReady', 'evictPods', 'removePods'],
   guards: {
@@ -106,8 +106,8 @@ export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
       always: [
         // Write the conditions first, so that users see them before their consequences.
         { guard: 'hasFallenSilent', target: 'silent' },
-        { guard: 'isEveryNodeSilent', target: 'suspending', actions: [timer('untilTurn')] },
-        { guard: 'isRateLimited', target: 'holding', actions: [timer('untilTurn')] },
+        { guard: 'isEveryNodeSilent', target: 'suspending', actions: [startTimerAction('untilTurn')] },
+        { guard: 'isRateLimited', target: 'holding', actions: [startTimerAction('untilTurn')] },
         { guard: 'needsTaints', target: 'tainting', actions: ['writeTaints'] },
         { target: 'checkingPods' },
       ],
@@ -128,7 +128,7 @@ export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
       ],
     },
     checkingPods: {
-      entry: [timer('untilEviction')],
+      entry: [startTimerAction('untilEviction')],
       always: [
         // Rotate through the steps after a failure, so that a Pod whose update is always rejected does not block the
         // others.
@@ -176,17 +176,17 @@ export const nodeMachine = setupLifecycle<NodeFacts, NodeIntent>()({
   },
 });
 
-function wasRefused({ failure }: Attempts, ...kinds: readonly NodeIntent['kind'][]): boolean {
+function wasRefused({ failure }: IntentRetryState, ...kinds: readonly NodeIntent['kind'][]): boolean {
   return kinds.some((kind) => kind === failure?.intent);
 }
 
-function namesOf(pods: readonly Pod[]): PodName[] {
+function namesOf(pods: readonly Pod[]): PodIdentity[] {
   return pods
     .slice(0, PODS_MAX)
     .map(({ metadata: { namespace = '', name = '', uid = '' } }) => ({ namespace, name, uid }));
 }
 
-function untilEviction({ evictions }: NodeFacts): string {
+function untilEviction({ evictions }: NodeObservation): string {
   const { nextMs } = evictions();
   if (nextMs === undefined) return 'the node to be ready';
   return `the node to be ready; Pods are evicted in ${Math.ceil(nextMs / 1000)} s`;

@@ -3,10 +3,10 @@
  * This file holds the leader's in-memory state about nodes, and silence-meter.ts measures how long each has been
  * unresponsive.
  */
-import { createSilenceMeter, type SilenceMeter } from '#actors/node/silence-meter.ts';
-import type { Wake } from '#actors/controllers/wakes.ts';
-import { type NodeIntent, nodeMachine, type PodName } from '#actors/node/life.ts';
-import { nodeFacts, type NodeInput, sparedPods } from '#actors/node/plan.ts';
+import { createNodeHeartbeatMonitor, type NodeHeartbeatMonitor } from '#actors/node/silence-meter.ts';
+import type { WakeSource } from '#actors/controllers/wakes.ts';
+import { type NodeIntent, nodeMachine, type PodIdentity } from '#actors/node/life.ts';
+import { type NodeInput, observeNode, podsWithCancelledEviction } from '#actors/node/plan.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
 import { promisedGraceMs } from '#src/api/node-grace.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
@@ -17,8 +17,8 @@ import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
-import { LEASE_NAMESPACE, NODE, type Informers } from '#actors/controllers/informers.ts';
-import { deletionOf, disruptionOf, removePods } from '#actors/controllers/pod-writes.ts';
+import { NODE_LEASE_NAMESPACE, NODE_INDEX, type Informers } from '#actors/controllers/informers.ts';
+import { buildDisruptionPatch, buildPodDeletion, failAndDeletePods } from '#actors/controllers/pod-writes.ts';
 import { NODES, PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
@@ -26,16 +26,16 @@ import { REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 const HEAD = { apiVersion: 'v1', kind: 'Node' };
 const EVICTOR = 'taint-eviction-controller';
 
-export const nodes: Controller = {
+export const nodeLifecycleController: Controller = {
   reads: [NODES],
   host(context) {
     const { informers, clock, config } = context;
     const graceMs = (name: string): number =>
       promisedGraceMs(
-        informers.leases.get(LEASE_NAMESPACE, name)?.spec?.leaseDurationSeconds,
+        informers.leases.get(NODE_LEASE_NAMESPACE, name)?.spec?.leaseDurationSeconds,
         config.nodeMonitorGraceMs,
       );
-    const silence = createSilenceMeter({ ...context, graceMs });
+    const silence = createNodeHeartbeatMonitor({ ...context, graceMs });
     const health = createNodeHealth({ clock, config, graceMs, silence, nodes: informers.nodes });
     const { host, keys } = controllerOf(context, health, graceMs).host(context);
     const start = host.start.bind(host);
@@ -55,7 +55,9 @@ export const nodes: Controller = {
     };
     informers.nodes.onChange((type, node, previous) => {
       if (!isLeading || type !== 'MODIFIED' || previous === undefined) return;
-      for (const pod of sparedPods(previous, node, () => informers.pods.byIndex(NODE, node.metadata.name ?? ''))) {
+      for (const pod of podsWithCancelledEviction(previous, node, () =>
+        informers.pods.byIndex(NODE_INDEX, node.metadata.name ?? ''),
+      )) {
         const message = `Cancelling deletion of Pod ${objectKey(pod)}`;
         const note = { type: 'Normal', reason: 'TaintManagerEviction', message } as const;
         context.recorder(EVICTOR).record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
@@ -77,7 +79,7 @@ export const nodes: Controller = {
 
 function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (name: string) => number): Controller {
   const { clock, config, informers } = context;
-  const onPods = (names: readonly PodName[]): Pod[] =>
+  const onPods = (names: readonly PodIdentity[]): Pod[] =>
     names.flatMap(({ namespace, name, uid }) => {
       const pod = informers.pods.get(namespace, name);
       return pod?.metadata.uid === uid ? [pod] : [];
@@ -100,7 +102,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       else health.unwell.add(name);
       return {
         node,
-        pods: pods.byIndex(NODE, name),
+        pods: pods.byIndex(NODE_INDEX, name),
         silentMs,
         isUnheard: health.isUnheard(name),
         graceMs: graceMs(name),
@@ -110,7 +112,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         turn: () => health.turnOf(node),
       };
     },
-    facts: nodeFacts,
+    facts: observeNode,
     machine: nodeMachine,
     perform: {
       async writeTaints({ taints }, act) {
@@ -142,8 +144,8 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
         const evicted = await Promise.allSettled(
           pods.map(async (pod) => {
             // A Job's failure policy reads the condition.
-            await act.write([disruptionOf(pod, why, clock.wallMs())]);
-            await act.write([deletionOf(pod)]);
+            await act.write([buildDisruptionPatch(pod, why, clock.wallMs())]);
+            await act.write([buildPodDeletion(pod)]);
           }),
         );
         const text = (pod: Pod): string => `Marking for deletion Pod ${objectKey(pod)}`;
@@ -155,14 +157,14 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
       },
       async removePods({ pods }, act) {
         // Remove each Pod independently, so that one failure does not block the others.
-        const removed = await Promise.allSettled(onPods(pods).map((pod) => removePods([pod], act.write)));
+        const removed = await Promise.allSettled(onPods(pods).map((pod) => failAndDeletePods([pod], act.write)));
         for (const result of removed) if (result.status === 'rejected') throw result.reason;
       },
     },
   });
 }
 
-function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
+function wakesOf(health: NodeHealth, graceMs: (name: string) => number): WakeSource {
   return (informers, wake) => {
     const isStale = (name: string): boolean => health.silentMs(name) >= graceMs(name);
     /** Wakes the unhealthy nodes, since the eviction rate limit may now allow them to proceed. */
@@ -178,7 +180,7 @@ function wakesOf(health: NodeHealth, graceMs: (name: string) => number): Wake {
       wakeUnwell();
     };
     informers.leases.onChange((type, lease, previous) => {
-      if (lease.metadata.namespace !== LEASE_NAMESPACE || type === 'DELETED') return;
+      if (lease.metadata.namespace !== NODE_LEASE_NAMESPACE || type === 'DELETED') return;
       if (lease.spec?.renewTime !== previous?.spec?.renewTime) heardFrom(lease.metadata.name ?? '');
       // The pending timer was computed from the previous grace period.
       if (lease.spec?.leaseDurationSeconds !== previous?.spec?.leaseDurationSeconds) wake(lease.metadata.name ?? '');
@@ -237,7 +239,7 @@ const ZONES_MS = 1_000;
  */
 const DOUBTFUL_SHARE = 0.75;
 
-interface Turn {
+interface EvictionSlot {
   /** True if all zones are unresponsive. */
   readonly isAloneSilent: boolean;
   /** The time until the node's Pods may be evicted; undefined if they may not while the zone's state is unchanged. */
@@ -255,7 +257,7 @@ interface NodeHealth {
   isUnheard(name: string): boolean;
   /** Returns the time since this leader first saw the taint on the node. */
   taintedMs(node: Node, taint: Taint): number;
-  turnOf(node: Node): Turn;
+  turnOf(node: Node): EvictionSlot;
   /** Releases the eviction slot of a node that has recovered. */
   recovered(name: string): void;
   /** Invalidates the cached zone states. */
@@ -271,7 +273,7 @@ function createNodeHealth(setup: {
   clock: Clock;
   config: { readonly nodeMonitorGraceMs: number };
   graceMs: (name: string) => number;
-  silence: SilenceMeter;
+  silence: NodeHeartbeatMonitor;
   nodes: { list: () => Node[] };
 }): NodeHealth {
   const { clock, config, graceMs, silence, nodes } = setup;
@@ -299,7 +301,7 @@ function createNodeHealth(setup: {
     judged = {
       atMs: nowMs,
       graceMsMax,
-      zones: new Map([...byZone].map(([name, all]) => [name, zoneOf(all.map(isWell))])),
+      zones: new Map([...byZone].map(([name, all]) => [name, computeZoneState(all.map(isWell))])),
     };
     return judged.zones;
   };
@@ -388,7 +390,7 @@ function zoneNameOf({ metadata }: Node): string {
   return `${labels?.[REGION_LABEL] ?? ''}/${labels?.[ZONE_LABEL] ?? ''}`;
 }
 
-export function zoneOf(isHealthy: readonly boolean[]): Zone {
+export function computeZoneState(isHealthy: readonly boolean[]): Zone {
   const nodes = isHealthy.length;
   const unhealthy = isHealthy.filter((is) => !is).length;
   if (unhealthy > 0 && unhealthy === nodes) return { state: 'full', nodes };

@@ -18,9 +18,15 @@ import {
   UNSCHEDULABLE_TAINT,
 } from '#src/api/well-known.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { planOf } from '../machine-step.ts';
-import type { Now, Plan } from '../plan.ts';
-import { type Evictions, type NodeFacts, type NodeIntent, nodeMachine, type Readiness } from './life.ts';
+import { planFromMachine } from '../machine-step.ts';
+import type { PlanContext, ReconcilePlan } from '../plan.ts';
+import {
+  type NodeIntent,
+  nodeMachine,
+  type NodeObservation,
+  type NodeReadyStatus,
+  type TaintEvictions,
+} from './life.ts';
 
 /** The text that both Kubernetes' kubelet and Kontiki's put into the Ready condition's message during a shutdown. */
 const SHUTTING_DOWN = 'node is shutting down';
@@ -67,11 +73,11 @@ export interface NodeInput {
 }
 
 /** Returns the decisions of a Node's machine as a plain value, for callers that have no controller. */
-export function planNode(input: NodeInput, now: Now): Plan<NodeIntent> {
-  return planOf(nodeMachine, nodeFacts(input, now));
+export function planNode(input: NodeInput, now: PlanContext): ReconcilePlan<NodeIntent> {
+  return planFromMachine(nodeMachine, observeNode(input, now));
 }
 
-export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
+export function observeNode(input: NodeInput, { nowMs }: PlanContext): NodeObservation {
   const { node, silentMs, graceMs } = input;
   const stale = silentMs >= graceMs;
   const conditions = stale ? unknownConditions(node, nowMs) : undefined;
@@ -87,20 +93,20 @@ export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
   const pods = input.pods.filter((pod) => !hasEnded(pod));
   // An earlier leader has declared the node unreachable, and may have stopped before it had marked all Pods as not
   // ready.
-  const isGivenUp = isComing && input.isUnheard === true && isExecuted(node);
+  const isGivenUp = isComing && input.isUnheard === true && hasNoExecuteTaint(node);
   const message = `Node ${node.metadata.name ?? ''} status is now: NodeNotReady`;
-  let due: Evictions | undefined;
+  let due: TaintEvictions | undefined;
   return {
     ready,
     graceLeftMs: Math.max(0, graceMs - silentMs),
     isEveryNodeSilent: stale && turn.isAloneSilent,
     // Once no node is ready, stop even the evictions that had begun, because the Pods have nowhere else to run.
-    isRateLimited: turn.waitMs !== 0 && (turn.isAloneSilent || !isExecuted(node)),
+    isRateLimited: turn.waitMs !== 0 && (turn.isAloneSilent || !hasNoExecuteTaint(node)),
     turnInMs: turn.waitMs,
     isShuttingDown:
       ready === 'False' && findCondition(node.status?.conditions, 'Ready')?.message?.includes(SHUTTING_DOWN) === true,
     isRemoved: node.metadata.deletionTimestamp !== undefined || isOutOfService(node),
-    taints: changedTaints(!isComing || isExecuted(node)),
+    taints: changedTaints(!isComing || hasNoExecuteTaint(node)),
     sparingTaints: changedTaints(false),
     readyPods: isGivenUp || (ready !== 'True' && stale) ? pods.filter(isMarkedReady) : [],
     lostPods: lostPods(input, { ready, stale }),
@@ -111,11 +117,14 @@ export function nodeFacts(input: NodeInput, { nowMs }: Now): NodeFacts {
 }
 
 /** Terminating Pods that no kubelet will stop. */
-function lostPods({ node, pods, isMovable }: NodeInput, { ready, stale }: { ready: Readiness; stale: boolean }): Pod[] {
+function lostPods(
+  { node, pods, isMovable }: NodeInput,
+  { ready, stale }: { ready: NodeReadyStatus; stale: boolean },
+): Pod[] {
   if (ready === 'True') return [];
   if (isOutOfService(node)) return pods.filter(isEnding);
   // The NoExecute taint shows that the rate limit has admitted this node, and that this leader is not cut off.
-  if (isMovable === undefined || !stale || ready !== 'Unknown' || !isExecuted(node)) return [];
+  if (isMovable === undefined || !stale || ready !== 'Unknown' || !hasNoExecuteTaint(node)) return [];
   return pods.filter((pod) => isEnding(pod) && isMovable(pod));
 }
 
@@ -125,7 +134,7 @@ const isOutOfService = ({ spec }: Node): boolean =>
  * Returns true if the node has the not-ready or unreachable NoExecute taint, which means that the rate limit has
  * already admitted it.
  */
-const isExecuted = ({ spec }: Node): boolean =>
+const hasNoExecuteTaint = ({ spec }: Node): boolean =>
   (spec?.taints ?? []).some(
     ({ key, effect }) => effect === 'NoExecute' && (key === NOT_READY_TAINT || key === UNREACHABLE_TAINT),
   );
@@ -135,7 +144,7 @@ function least(values: readonly (number | undefined)[]): number | undefined {
   return known.length === 0 ? undefined : Math.min(...known);
 }
 
-function readyOf(conditions: readonly NodeCondition[] | undefined): Readiness {
+function readyOf(conditions: readonly NodeCondition[] | undefined): NodeReadyStatus {
   const status = findCondition(conditions, 'Ready')?.status;
   return status === 'True' || status === 'False' ? status : 'Unknown';
 }
@@ -164,7 +173,7 @@ function unknownConditions(node: Node, nowMs: number): NodeCondition[] | undefin
 function taintsOf(
   node: Node,
   nowMs: number,
-  { ready, mayExecute }: { ready: Readiness; mayExecute: boolean },
+  { ready, mayExecute }: { ready: NodeReadyStatus; mayExecute: boolean },
 ): Taint[] {
   const before = node.spec?.taints ?? [];
   const wanted: Taint[] = [];
@@ -218,7 +227,7 @@ function evictions(
   { node, taintedMs, podEvictionMs, graceMs, isMovable }: NodeInput,
   pods: readonly Pod[],
   nowMs: number,
-): Evictions {
+): TaintEvictions {
   // Only stored taints count, so that users see the taint before the eviction.
   const taints = (node.spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
   const due: Pod[] = [];
@@ -234,7 +243,7 @@ function evictions(
     const tolerations = isMovable?.(pod) === true ? tolerationsOfMovable(all, podEvictionMs, graceMs) : all;
     const leftMs = least(
       aged.map(({ taint, ageMs }) => {
-        const staysMs = toleratedMs(tolerations, [taint], podEvictionMs);
+        const staysMs = taintTolerationMs(tolerations, [taint], podEvictionMs);
         return staysMs === undefined ? undefined : staysMs - Math.min(ageMs, Math.max(0, podAgeMs));
       }),
     );
@@ -246,11 +255,11 @@ function evictions(
 }
 
 /** Returns the Pods whose pending eviction is cancelled because the node has lost its last NoExecute taint. */
-export function sparedPods(before: Node, after: Node, pods: () => readonly Pod[]): Pod[] {
+export function podsWithCancelledEviction(before: Node, after: Node, pods: () => readonly Pod[]): Pod[] {
   const expelling = ({ spec }: Node) => (spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
   const taints = expelling(before);
   if (taints.length === 0 || expelling(after).length > 0) return [];
-  const wasTimed = ({ spec }: Pod) => toleratedMs(spec?.tolerations ?? [], taints, 0) !== undefined;
+  const wasTimed = ({ spec }: Pod) => taintTolerationMs(spec?.tolerations ?? [], taints, 0) !== undefined;
   return pods().filter((pod) => !isEnding(pod) && !hasEnded(pod) && wasTimed(pod));
 }
 
@@ -258,7 +267,7 @@ export function sparedPods(before: Node, after: Node, pods: () => readonly Pod[]
  * The time that the Pod may stay under these taints: 0 if one is not tolerated, undefined if unlimited, else the shortest
  * toleration. If several tolerations match a taint, the first counts.
  */
-export function toleratedMs(
+export function taintTolerationMs(
   tolerations: readonly Toleration[],
   taints: readonly Taint[],
   podEvictionMs: number,

@@ -26,7 +26,7 @@ const ROUNDS = 8;
  */
 const PAUSE_SHARE = 1 / 20;
 
-export interface SilenceMeter {
+export interface NodeHeartbeatMonitor {
   /** Starts measuring, and gives every node a full grace period. */
   start(): void;
   stop(): void;
@@ -51,14 +51,14 @@ interface Contact {
   isHeartbeat?: true;
 }
 
-export function createSilenceMeter(setup: {
+export function createNodeHeartbeatMonitor(setup: {
   client: Client;
   clock: Clock;
   log: Log;
   informers: Pick<Informers, 'nodes' | 'leases'>;
   config: { readonly nodeMonitorGraceMs: number };
   graceMs: (name: string) => number;
-}): SilenceMeter {
+}): NodeHeartbeatMonitor {
   const { client, clock, log, config, graceMs } = setup;
   const { nodes, leases } = setup.informers;
   const heard = new Map<string, Contact>();
@@ -71,7 +71,7 @@ export function createSilenceMeter(setup: {
     return known;
   }
 
-  async function look(): Promise<number> {
+  async function runConfirmationRound(): Promise<number> {
     const halfMs = shortGraceMs(config.nodeMonitorGraceMs) / 2;
     const nowMs = clock.monotonicMs();
     const open = [...heard]
@@ -90,7 +90,7 @@ export function createSilenceMeter(setup: {
 
   const loop = createLoop({
     clock,
-    look,
+    look: runConfirmationRound,
     pauseMs: pauseMs(),
     log,
     failed: (error: unknown) => log.debug('the silence of nodes is not confirmed yet', { error: messageOf(error) }),

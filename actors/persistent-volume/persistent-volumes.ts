@@ -2,22 +2,39 @@
  * The PersistentVolume controller, which maintains each volume's phase and reclaims it after its claim is deleted. The
  * decisions are in plan.ts.
  */
-import { callDriver, followDrivers, isFromHere, makerOf, secretOf } from '#actors/controllers/csi/calls.ts';
-import { DELETION_SECRET } from '#actors/controllers/csi/create-volume.ts';
+import {
+  callDriver,
+  chooseCsiDriverNode,
+  isOwnAttachment,
+  readCsiSecret,
+  watchCsiDrivers,
+} from '#actors/controllers/csi/calls.ts';
+import { DELETION_SECRET_ANNOTATION } from '#actors/controllers/csi/create-volume.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { findStored } from '#actors/controllers/find-stored.ts';
+import { findStoredObject } from '#actors/controllers/find-stored.ts';
 import type { Informers } from '#actors/controllers/informers.ts';
-import type { Wake } from '#actors/controllers/wakes.ts';
+import type { WakeSource } from '#actors/controllers/wakes.ts';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { LOCAL_PATH, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
-import { VOLUME_STATES } from './life.ts';
-import { BOUND_BY_CONTROLLER, planVolume, type VolumeFacts, type VolumeIntent, type VolumePlan } from './plan.ts';
+import { PERSISTENT_VOLUME_STATES } from './life.ts';
+import {
+  BOUND_BY_CONTROLLER_ANNOTATION,
+  type PersistentVolumeInput,
+  type PersistentVolumeIntent,
+  type PersistentVolumePlan,
+  planPersistentVolume,
+} from './plan.ts';
 
-export const persistentVolumes = defineController<PersistentVolume, VolumeFacts, VolumePlan, VolumeIntent>({
+export const persistentVolumeController = defineController<
+  PersistentVolume,
+  PersistentVolumeInput,
+  PersistentVolumePlan,
+  PersistentVolumeIntent
+>({
   kind: 'PersistentVolume',
   apiVersion: 'v1',
   resource: PERSISTENT_VOLUMES,
@@ -34,8 +51,8 @@ export const persistentVolumes = defineController<PersistentVolume, VolumeFacts,
       ...removalOf(volume, informers),
     };
   },
-  plan: planVolume,
-  life: VOLUME_STATES,
+  plan: planPersistentVolume,
+  life: PERSISTENT_VOLUME_STATES,
   perform: {
     async setFinalizers({ finalizers }, { object, write }) {
       const metadata = { ...object.metadata, finalizers: [...finalizers] };
@@ -49,10 +66,12 @@ export const persistentVolumes = defineController<PersistentVolume, VolumeFacts,
     },
     async deleteData({ node }, { object, write, note, context }) {
       const { driver = '', volumeHandle = '' } = object.spec?.csi ?? {};
-      const { [`${DELETION_SECRET}-name`]: name = '', [`${DELETION_SECRET}-namespace`]: namespace = '' } =
-        object.metadata.annotations ?? {};
+      const {
+        [`${DELETION_SECRET_ANNOTATION}-name`]: name = '',
+        [`${DELETION_SECRET_ANNOTATION}-namespace`]: namespace = '',
+      } = object.metadata.annotations ?? {};
       try {
-        const request = { volumeId: volumeHandle, secrets: await secretOf(context, { name, namespace }) };
+        const request = { volumeId: volumeHandle, secrets: await readCsiSecret(context, { name, namespace }) };
         await callDriver(context, { node, driver, method: 'DeleteVolume', request });
       } catch (error) {
         note({ type: 'Warning', reason: 'VolumeFailedDelete', message: messageOf(error) });
@@ -65,7 +84,7 @@ export const persistentVolumes = defineController<PersistentVolume, VolumeFacts,
     async unbindVolume({ keepName }, { object, write }) {
       const { claimRef, ...spec } = object.spec ?? {};
       const { uid: _uid, resourceVersion: _version, ...kept } = claimRef ?? {};
-      const { [BOUND_BY_CONTROLLER]: _bound, ...annotations } = object.metadata.annotations ?? {};
+      const { [BOUND_BY_CONTROLLER_ANNOTATION]: _bound, ...annotations } = object.metadata.annotations ?? {};
       const free = { ...object, metadata: { ...object.metadata, annotations } };
       const changed = { ...free, spec: keepName ? { ...spec, claimRef: kept } : spec };
       await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: changed }]);
@@ -80,29 +99,32 @@ export const persistentVolumes = defineController<PersistentVolume, VolumeFacts,
 async function isClaimed(client: Client, { metadata, spec }: PersistentVolume): Promise<boolean> {
   const { namespace, name, uid } = spec?.claimRef ?? {};
   if (name === undefined) return false;
-  const claim = await findStored<PersistentVolumeClaim>(client, VOLUME_CLAIMS, { namespace, name });
+  const claim = await findStoredObject<PersistentVolumeClaim>(client, VOLUME_CLAIMS, { namespace, name });
   const taken = claim?.spec?.volumeName ?? '';
   return claim?.metadata.uid === uid && (taken === '' || taken === metadata.name);
 }
 
-function removalOf(volume: PersistentVolume, informers: Informers): Pick<VolumeFacts, 'isAttached' | 'remover'> {
+function removalOf(
+  volume: PersistentVolume,
+  informers: Informers,
+): Pick<PersistentVolumeInput, 'isAttached' | 'remover'> {
   const { metadata, spec } = volume;
   if (metadata.deletionTimestamp === undefined || spec?.csi === undefined) return {};
   const attachments = informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).list();
-  if (attachments.some((one) => one.spec.source.persistentVolumeName === metadata.name && isFromHere(one)))
+  if (attachments.some((one) => one.spec.source.persistentVolumeName === metadata.name && isOwnAttachment(one)))
     return { isAttached: true };
   if (metadata.finalizers?.includes(CSI_FINALIZER) !== true) return {};
-  return { remover: makerOf(informers, { driver: spec.csi.driver, ability: 'create', volume }) };
+  return { remover: chooseCsiDriverNode(informers, { driver: spec.csi.driver, ability: 'create', volume }) };
 }
 
 /** Wakes a deleted volume when its attachments or its driver change, since it waits for both. */
-function byAttachments(): Wake {
+function byAttachments(): WakeSource {
   return (informers, wake) => {
     const volumes = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES);
     informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).onChange((type, { spec }) => {
       if (type === 'DELETED') wake(spec.source.persistentVolumeName ?? '');
     });
-    followDrivers(informers, () => {
+    watchCsiDrivers(informers, () => {
       for (const { metadata } of volumes.list())
         if (metadata.deletionTimestamp !== undefined) wake(metadata.name ?? '');
     });
@@ -113,7 +135,7 @@ function nodeOf({ spec }: PersistentVolume): string | undefined {
   return spec?.csi?.driver === LOCAL_PATH ? spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] : undefined;
 }
 
-function byClaims(): Wake {
+function byClaims(): WakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim) => {
       if ((claim.spec?.volumeName ?? '') !== '') wake(claim.spec?.volumeName ?? '');
@@ -126,7 +148,7 @@ function byClaims(): Wake {
 }
 
 /** Wakes volumes when a Node is deleted, since that node can no longer remove their data. */
-function byNodes(): Wake {
+function byNodes(): WakeSource {
   return (informers, wake) => {
     informers.nodes.onChange((type, { metadata }) => {
       if (type !== 'DELETED') return;

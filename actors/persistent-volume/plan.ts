@@ -5,17 +5,17 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { DIRECTORY_FINALIZER, LOCAL_PATH, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { untilDueMs } from '#src/base/stored-time.ts';
-import type { Note, Now, Plan } from '../plan.ts';
-import type { VolumeState } from './life.ts';
+import type { PlanContext, PlannedEvent, ReconcilePlan } from '../plan.ts';
+import type { PersistentVolumeState } from './life.ts';
 
-export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
+export const BOUND_BY_CONTROLLER_ANNOTATION = 'pv.kubernetes.io/bound-by-controller';
 /**
  * The delay between Released and the deletion of the data. The claim informer may lag behind the volume informer, and a
  * claim that still exists is bound to its volume again.
  */
-export const RECLAIM_AFTER_MS = 3_000;
+export const VOLUME_RECLAIM_DELAY_MS = 3_000;
 
-export interface VolumeFacts {
+export interface PersistentVolumeInput {
   volume: PersistentVolume;
   /** The claim that claimRef names. */
   claim: PersistentVolumeClaim | undefined;
@@ -30,7 +30,7 @@ export interface VolumeFacts {
   remover?: string | undefined;
 }
 
-export type VolumeIntent =
+export type PersistentVolumeIntent =
   | { readonly kind: 'setFinalizers'; readonly finalizers: readonly string[] }
   | { readonly kind: 'deleteVolume' }
   /** Deletes the volume's data in the CSI driver. */
@@ -38,9 +38,9 @@ export type VolumeIntent =
   /** Makes the volume available to other claims; with `keepName`, only to claims of the same name. */
   | { readonly kind: 'unbindVolume'; readonly keepName: boolean };
 
-export type VolumePlan = Plan<VolumeIntent, VolumeState>;
+export type PersistentVolumePlan = ReconcilePlan<PersistentVolumeIntent, PersistentVolumeState>;
 
-export function planVolume(facts: VolumeFacts, { nowMs }: Now): VolumePlan {
+export function planPersistentVolume(facts: PersistentVolumeInput, { nowMs }: PlanContext): PersistentVolumePlan {
   const { volume, claim } = facts;
   const { metadata, spec = {} } = volume;
   const { claimRef } = spec;
@@ -60,7 +60,7 @@ export function planVolume(facts: VolumeFacts, { nowMs }: Now): VolumePlan {
     return { state: 'ending', intents: isSame ? [] : [{ kind: 'setFinalizers', finalizers: kept }] };
   }
   if (!finalizers.includes(VOLUME_PROTECTION)) {
-    const intent: VolumeIntent = { kind: 'setFinalizers', finalizers: [...finalizers, VOLUME_PROTECTION] };
+    const intent: PersistentVolumeIntent = { kind: 'setFinalizers', finalizers: [...finalizers, VOLUME_PROTECTION] };
     return { state: 'available', intents: [intent] };
   }
   if (!isOwned) return withStatus(volume, 'available', 'Available');
@@ -70,7 +70,7 @@ export function planVolume(facts: VolumeFacts, { nowMs }: Now): VolumePlan {
     if (taken === '') return { state: 'available', intents: [] };
     if (taken === metadata.name) return withStatus(volume, 'bound', 'Bound');
     if (metadata.annotations?.[PROVISIONED_BY_ANNOTATION] === undefined) {
-      const keepName = metadata.annotations?.[BOUND_BY_CONTROLLER] === undefined;
+      const keepName = metadata.annotations?.[BOUND_BY_CONTROLLER_ANNOTATION] === undefined;
       return { state: 'available', intents: [{ kind: 'unbindVolume', keepName }] };
     }
   }
@@ -81,14 +81,14 @@ export function planVolume(facts: VolumeFacts, { nowMs }: Now): VolumePlan {
  * Removes the finalizers of a volume that is being deleted. The finalizer of a CSI driver stays until the driver has deleted
  * the data.
  */
-function planRemoval({ volume, remover }: VolumeFacts, finalizers: readonly string[]): VolumePlan {
+function planRemoval({ volume, remover }: PersistentVolumeInput, finalizers: readonly string[]): PersistentVolumePlan {
   const others = finalizers.filter((one) => one !== CSI_FINALIZER);
   if (volume.spec?.persistentVolumeReclaimPolicy !== 'Delete')
     return { state: 'ending', intents: [{ kind: 'setFinalizers', finalizers: others }] };
   return { state: 'ending', intents: remover === undefined ? [] : [{ kind: 'deleteData', node: remover }] };
 }
 
-function planReclaim(volume: PersistentVolume, nowMs: number): VolumePlan {
+function planReclaim(volume: PersistentVolume, nowMs: number): PersistentVolumePlan {
   const { metadata, spec = {}, status = {} } = volume;
   if (status.phase !== 'Released' && status.phase !== 'Failed') return withStatus(volume, 'released', 'Released');
   if (spec.persistentVolumeReclaimPolicy === 'Retain') return withStatus(volume, 'released', 'Released');
@@ -97,7 +97,7 @@ function planReclaim(volume: PersistentVolume, nowMs: number): VolumePlan {
   const isOurs = spec.csi?.driver === LOCAL_PATH || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {
-    const leftMs = untilDueMs(Date.parse(status.lastPhaseTransitionTime ?? ''), RECLAIM_AFTER_MS, nowMs);
+    const leftMs = untilDueMs(Date.parse(status.lastPhaseTransitionTime ?? ''), VOLUME_RECLAIM_DELAY_MS, nowMs);
     if (leftMs > 0) return { state: 'released', intents: [], wakeAfterMs: leftMs };
     return { state: 'released', intents: [{ kind: 'deleteVolume' }] };
   }
@@ -109,7 +109,12 @@ function planReclaim(volume: PersistentVolume, nowMs: number): VolumePlan {
   return withStatus(volume, 'released', 'Failed', { type: 'Warning', reason, message });
 }
 
-function withStatus(volume: PersistentVolume, state: VolumeState, stored: string, note?: Note): VolumePlan {
+function withStatus(
+  volume: PersistentVolume,
+  state: PersistentVolumeState,
+  stored: string,
+  note?: PlannedEvent,
+): PersistentVolumePlan {
   const { message: _message, reason: _reason, ...before } = volume.status ?? {};
   const why = note === undefined ? {} : { message: note.message, reason: note.reason };
   const status = { ...before, phase: stored, ...why };

@@ -12,7 +12,7 @@
  */
 import { assign, setup } from 'xstate';
 import { backoffMs } from '#src/base/backoff.ts';
-import { stepperOf, type MachineState, type Stepper } from '../container/stepper.ts';
+import { createStepper, type MachineState, type PureStepper } from '../container/stepper.ts';
 
 export interface PodContext {
   /** The number of sandboxes created so far, which is the attempt number of the next one. */
@@ -55,7 +55,7 @@ export type PodIntent =
   | { kind: 'timer'; name: 'retry'; delayMs: number };
 
 /** The states in which no container runs or will start. */
-export const OVER_STATES: readonly string[] = ['finished', 'expired', 'cleaning', 'cleaningLater', 'gone'];
+export const STOPPED_POD_STATES: readonly string[] = ['finished', 'expired', 'cleaning', 'cleaningLater', 'gone'];
 
 const RETRY_FIRST_MS = 1000;
 const RETRY_MAX_MS = 60_000;
@@ -147,7 +147,7 @@ export const podMachine = setup({
   },
 });
 
-export const podStepper: Stepper<PodContext, PodEvent, PodIntent> = stepperOf(podMachine);
+export const podStepper: PureStepper<PodContext, PodEvent, PodIntent> = createStepper(podMachine);
 
 export interface PodObservation {
   deleting: boolean;
@@ -162,7 +162,7 @@ export interface PodObservation {
 }
 
 /** Derives a Pod's initial machine state from what is observed. The host performs the entry intent of that state. */
-export function derivePod(seen: PodObservation): MachineState<PodContext> {
+export function derivePodState(seen: PodObservation): MachineState<PodContext> {
   const context: PodContext = { sandboxAttempt: seen.sandbox.attempt, failures: 0 };
   if (seen.deleting) return { value: 'terminating', context };
   if (seen.finished) return { value: 'finished', context };
@@ -174,7 +174,7 @@ export function derivePod(seen: PodObservation): MachineState<PodContext> {
 }
 
 /** Returns the entry intents of a state, for a machine that starts in that state. */
-export function entryIntents(state: MachineState<PodContext>): PodIntent[] {
+export function podEntryIntents(state: MachineState<PodContext>): PodIntent[] {
   switch (state.value) {
     case 'preparing':
       return [{ kind: 'prepare', attempt: state.context.sandboxAttempt }];

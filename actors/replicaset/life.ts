@@ -1,6 +1,6 @@
 /** The state machine of a ReplicaSet or ReplicationController, which maintains its Pods until it is deleted. */
-import { setupLifecycle, type Situation } from '../machine.ts';
-import type { PodRef, ReplicaSetFacts } from './plan.ts';
+import { type MachineArgs, setupLifecycle } from '../machine.ts';
+import type { PodRef, ReplicaSetObservation } from './plan.ts';
 
 export type ReplicaSetIntent =
   | { readonly kind: 'claimPods'; readonly adopt: readonly PodRef[]; readonly release: readonly PodRef[] }
@@ -12,7 +12,7 @@ interface Ramp {
   readonly created: number;
 }
 
-export const replicaSetMachine = setupLifecycle<ReplicaSetFacts, ReplicaSetIntent, Ramp>()({
+export const replicaSetMachine = setupLifecycle<ReplicaSetObservation, ReplicaSetIntent, Ramp>()({
   id: 'replicaSet',
   intents: ['claimPods', 'createPods', 'deletePods'],
   context: { created: 0 },
@@ -67,7 +67,7 @@ export const replicaSetMachine = setupLifecycle<ReplicaSetFacts, ReplicaSetInten
   },
 });
 
-function createdAfterBatch({ context, event }: Situation<ReplicaSetFacts, Ramp>): number {
+function createdAfterBatch({ context, event }: MachineArgs<ReplicaSetObservation, Ramp>): number {
   const intents = (event.intents ?? []) as readonly ReplicaSetIntent[];
   return intents.reduce((sum, intent) => sum + (intent.kind === 'createPods' ? intent.count : 0), context.created);
 }

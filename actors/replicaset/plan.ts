@@ -8,13 +8,13 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from '#src/api/objects/workloads.ts';
 import { availability, hasEnded, isActive, isEnding, isReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { rankForDeletion } from './ranking.ts';
+import { rankPodsForDeletion } from './ranking.ts';
 
 /**
  * The maximum number of Pods created or deleted at once. The rest follow when these are observed (Kubernetes'
  * BurstReplicas).
  */
-export const BURST_PODS = 500;
+export const BURST_PODS_MAX = 500;
 
 export interface PodRef {
   readonly namespace: string;
@@ -22,7 +22,7 @@ export interface PodRef {
   readonly uid: string;
 }
 
-export interface ReplicaSetFacts {
+export interface ReplicaSetObservation {
   readonly isDeleted: boolean;
   readonly missing: number;
   readonly surplus: readonly PodRef[];
@@ -50,7 +50,7 @@ export interface ReplicaSetInput {
   isController?: boolean;
 }
 
-export function planReplicaSet(input: ReplicaSetInput): ReplicaSetFacts {
+export function planReplicaSet(input: ReplicaSetInput): ReplicaSetObservation {
   const { replicaSet, nowMs } = input;
   const matcher = labelSelectorMatcher(replicaSet.spec?.selector);
   const uid = replicaSet.metadata.uid;
@@ -68,13 +68,13 @@ export function planReplicaSet(input: ReplicaSetInput): ReplicaSetFacts {
   const active = [...owned.filter(isActive), ...adopt];
   const wanted = replicaSet.spec?.replicas ?? 1;
   const missing = deleting ? 0 : Math.max(0, wanted - active.length);
-  const surplusCount = deleting ? 0 : Math.min(BURST_PODS, Math.max(0, active.length - wanted));
+  const surplusCount = deleting ? 0 : Math.min(BURST_PODS_MAX, Math.max(0, active.length - wanted));
   const { available, wakeAfterMs } = availability(active, replicaSet.spec?.minReadySeconds ?? 0, nowMs);
   return {
     isDeleted: deleting,
-    missing: Math.min(missing, BURST_PODS),
+    missing: Math.min(missing, BURST_PODS_MAX),
     surplus:
-      surplusCount === 0 ? [] : rankForDeletion(active, nowMs, input.related?.()).slice(0, surplusCount).map(refOf),
+      surplusCount === 0 ? [] : rankPodsForDeletion(active, nowMs, input.related?.()).slice(0, surplusCount).map(refOf),
     adopt: adopt.map(refOf),
     release: deleting ? [] : release.map(refOf),
     // A failure is reported only while Pods are missing or too many: otherwise there is nothing to retry.
@@ -101,18 +101,18 @@ function changedStatus(
   const conditions = failureConditions(input);
   const status: ReplicaSetStatus = {
     replicas: counted.active.length,
-    ...positive('fullyLabeledReplicas', fullyLabeled),
-    ...positive('readyReplicas', counted.active.filter(isReady).length),
-    ...positive('availableReplicas', counted.available),
+    ...countUnlessZero('fullyLabeledReplicas', fullyLabeled),
+    ...countUnlessZero('readyReplicas', counted.active.filter(isReady).length),
+    ...countUnlessZero('availableReplicas', counted.available),
     ...(input.isController === true ? {} : { terminatingReplicas: terminating }),
-    ...positive('observedGeneration', replicaSet.metadata.generation ?? 0),
+    ...countUnlessZero('observedGeneration', replicaSet.metadata.generation ?? 0),
     ...(conditions.length > 0 ? { conditions } : {}),
   };
   return deepEqual(before, status) ? undefined : status;
 }
 
 /** Returns `{ [key]: value }`, or {} for zero, because Kubernetes omits zero counts from a status. */
-export function positive<K extends string>(key: K, value: number): Partial<Record<K, number>> {
+export function countUnlessZero<K extends string>(key: K, value: number): Partial<Record<K, number>> {
   return value > 0 ? ({ [key]: value } as Record<K, number>) : {};
 }
 

@@ -11,7 +11,7 @@ const NS_PER_MS = 1_000_000;
  * Sorts Pods so that those to delete first come first. `related` are the Pods counted to find crowded nodes; by default
  * `pods`.
  */
-export function rankForDeletion(pods: readonly Pod[], nowMs: number, related: readonly Pod[] = pods): Pod[] {
+export function rankPodsForDeletion(pods: readonly Pod[], nowMs: number, related: readonly Pod[] = pods): Pod[] {
   const onNode = new Map<string, number>();
   for (const { spec } of related) {
     const node = spec?.nodeName;

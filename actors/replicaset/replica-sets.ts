@@ -3,22 +3,22 @@
  * ReplicationController is treated as a ReplicaSet whose selector is a map. The decisions are in life.ts.
  */
 import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER, type Informers } from '#actors/controllers/informers.ts';
-import { createPodsAtOnce, deletePods, patchOf } from '#actors/controllers/pod-writes.ts';
-import { owned } from '#actors/controllers/wakes.ts';
+import { CONTROLLER_INDEX, type Informers } from '#actors/controllers/informers.ts';
+import { buildPodMetadataPatch, createPodsAtOnce, deletePods } from '#actors/controllers/pod-writes.ts';
+import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet, ReplicationController } from '#src/api/objects/workloads.ts';
 import { isActive } from '#src/api/pod-state.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 import { PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, type ResourceRef } from '#src/api/resources.ts';
-import type { Now } from '../plan.ts';
+import type { PlanContext } from '../plan.ts';
 import { type ReplicaSetIntent, replicaSetMachine } from './life.ts';
 import { planReplicaSet, type ReplicaSetInput } from './plan.ts';
 
 type Observed = Omit<ReplicaSetInput, 'nowMs' | 'failure'>;
 
-function failureOf(failure: Now['failure']): ReplicaSetInput['failure'] {
+function failureOf(failure: PlanContext['failure']): ReplicaSetInput['failure'] {
   if (failure?.intent === 'createPods') return { reason: 'FailedCreate', message: failure.message };
   if (failure?.intent === 'deletePods') return { reason: 'FailedDelete', message: failure.message };
   return undefined;
@@ -32,7 +32,7 @@ interface Face<T> {
   read: (object: T) => ReplicaSet;
 }
 
-export const replicaSets = controllerOfSets<ReplicaSet>({
+export const replicaSetController = controllerOfSets<ReplicaSet>({
   kind: 'ReplicaSet',
   apiVersion: 'apps/v1',
   resource: REPLICA_SETS,
@@ -40,7 +40,7 @@ export const replicaSets = controllerOfSets<ReplicaSet>({
   read: (set) => set,
 });
 
-export const replicationControllers = controllerOfSets<ReplicationController>({
+export const replicationManager = controllerOfSets<ReplicationController>({
   kind: 'ReplicationController',
   apiVersion: 'v1',
   resource: REPLICATION_CONTROLLERS,
@@ -56,15 +56,15 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
     apiVersion,
     resource,
     component,
-    wakes: [owned(PODS)],
+    wakes: [wakeOwnerOf(PODS)],
     observe(object, informers) {
       const replicaSet = read(object);
       const { uid = '', namespace = '' } = replicaSet.metadata;
       return {
         replicaSet,
         pods: [
-          ...informers.pods.byIndex(CONTROLLER, uid),
-          ...informers.pods.byIndex(CONTROLLER, `orphan/${namespace}`),
+          ...informers.pods.byIndex(CONTROLLER_INDEX, uid),
+          ...informers.pods.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
         ],
         related: () => relatedPods(replicaSet, informers),
         isController: kind === 'ReplicationController',
@@ -76,9 +76,9 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
       async claimPods({ adopt, release }, act) {
         const owner = controllerReference({ ...act.object, apiVersion, kind });
         await act.write([
-          ...adopt.map((metadata) => patchOf({ metadata }, { ownerReferences: [owner] })),
+          ...adopt.map((metadata) => buildPodMetadataPatch({ metadata }, { ownerReferences: [owner] })),
           ...release.map((metadata) =>
-            patchOf({ metadata }, { ownerReferences: [{ $patch: 'delete', uid: owner.uid }] }),
+            buildPodMetadataPatch({ metadata }, { ownerReferences: [{ $patch: 'delete', uid: owner.uid }] }),
           ),
         ]);
       },
@@ -105,6 +105,6 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
  */
 function relatedPods(replicaSet: ReplicaSet, informers: Informers): Pod[] {
   const parent = controllerOf(replicaSet)?.uid;
-  const sets = parent === undefined ? [replicaSet] : informers.replicaSets.byIndex(CONTROLLER, parent);
-  return sets.flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER, metadata.uid ?? '')).filter(isActive);
+  const sets = parent === undefined ? [replicaSet] : informers.replicaSets.byIndex(CONTROLLER_INDEX, parent);
+  return sets.flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER_INDEX, metadata.uid ?? '')).filter(isActive);
 }

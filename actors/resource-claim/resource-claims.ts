@@ -2,8 +2,8 @@
  * The ResourceClaim controller, which releases claims that their Pods no longer need. `planDeviceClaim` makes the
  * decisions.
  */
-import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
-import type { Wake } from '#actors/controllers/wakes.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
+import type { WakeSource } from '#actors/controllers/wakes.ts';
 import { CLAIM_PROTECTION, deviceClaimsOf, POD_CLAIM_NAME } from '#src/api/device-claims.ts';
 import type {
   ResourceClaim,
@@ -16,14 +16,14 @@ import { PODS, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES, split } from '#src/api
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod, PodResourceClaim } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding } from '#src/api/pod-state.ts';
-import type { Plan } from '../plan.ts';
+import type { ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { GENERATED_BASE_LENGTH_MAX, generatedName } from '#src/api/names.ts';
 import { Fault } from '#src/base/fault.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
 /** The lifecycle of a ResourceClaim, whose devices are allocated to one Pod after another until it is deleted. */
@@ -48,7 +48,7 @@ type DeviceClaimIntent =
   | { readonly kind: 'unprotect' }
   | { readonly kind: 'deleteClaim' };
 
-type DeviceClaimPlan = Plan<DeviceClaimIntent, DeviceClaimState>;
+type DeviceClaimPlan = ReconcilePlan<DeviceClaimIntent, DeviceClaimState>;
 
 /**
  * Plans an allocated ResourceClaim: finished Pods are removed from its consumers, then its devices are deallocated, and
@@ -88,7 +88,12 @@ function isDone(pod: Pod): boolean {
   return hasEnded(pod) || (isEnding(pod) && (pod.spec?.nodeName ?? '') === '');
 }
 
-export const resourceClaims = defineController<ResourceClaim, DeviceClaimFacts, DeviceClaimPlan, DeviceClaimIntent>({
+export const resourceClaimController = defineController<
+  ResourceClaim,
+  DeviceClaimFacts,
+  DeviceClaimPlan,
+  DeviceClaimIntent
+>({
   kind: 'ResourceClaim',
   apiVersion: 'resource.k8s.io/v1',
   resource: RESOURCE_CLAIMS,
@@ -119,7 +124,7 @@ export const resourceClaims = defineController<ResourceClaim, DeviceClaimFacts, 
   },
 });
 
-function byPods(): Wake {
+function byPods(): WakeSource {
   return (informers, wake) => {
     informers.pods.onChange((type, object, previous) => {
       if ((object.spec?.resourceClaims ?? []).length === 0) return;
@@ -133,7 +138,7 @@ function byPods(): Wake {
  * Creates a ResourceClaim for each template that a Pod's `resourceClaims` names, and records the claim's name in the
  * Pod's status.
  */
-export function makeDeviceClaims(context: ControllerContext): ControlLoop {
+export function createClaimTemplateController(context: ControllerContext): ControlLoop {
   const { informers, client, write } = context;
   const templates = informers.whole<ResourceClaimTemplate>(RESOURCE_CLAIM_TEMPLATES);
 
@@ -178,9 +183,9 @@ export function makeDeviceClaims(context: ControllerContext): ControlLoop {
     await write(term, { verb: 'patch', resource: PODS, subresource: 'status', namespace, name, patch });
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'pod-device-claims',
-    workers: LOT_WRITES_MAX,
+    workers: BATCH_WRITES_MAX,
     keys: () => informers.pods.list().filter(isIncomplete).map(objectKey),
     handle,
   });

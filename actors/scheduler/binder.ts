@@ -13,10 +13,10 @@ import { createEventRecorder, type EventNote, type EventRecorder } from '#src/cl
 import { messageOf } from '#src/base/fault.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
-import { writeSurely, type Errand } from './sure-writes.ts';
+import { writeUntilOutcomeKnown, type LeaderWriteContext } from './sure-writes.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { PREEMPTED } from './preemption.ts';
+import { PREEMPTION_BY_SCHEDULER_REASON } from './preemption.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
@@ -34,35 +34,39 @@ const NOT_BOUND: ExpiringProblemKind = {
  */
 const DOUBT_MS_MAX = 120_000;
 
-export interface Binding {
+export interface PodBinding {
   readonly info: PodInfo;
   readonly node: string;
   readonly attempts: number;
 }
 
-export interface Eviction {
+export interface PreemptionEviction {
   readonly victim: PodInfo;
   readonly by: PodInfo;
   readonly node: string;
 }
 
-export interface Binder {
+export interface PodBinder {
   /** The number of Pods to bind in the next proposal, at most `most`. */
   batchSize(most: number): number;
   /** Writes all bindings in one proposal. `failed` is called for each binding that was certainly not written. */
-  bind(bindings: readonly Binding[], errand: Errand, failed: (binding: Binding) => void): Promise<void>;
+  bind(
+    bindings: readonly PodBinding[],
+    errand: LeaderWriteContext,
+    failed: (binding: PodBinding) => void,
+  ): Promise<void>;
   /** Handles a binding that could not be attempted: logs the error and calls `failed`. */
-  refused(binding: Binding, error: unknown, failed: (binding: Binding) => void): void;
+  refused(binding: PodBinding, error: unknown, failed: (binding: PodBinding) => void): void;
   /**
    * Writes the scheduler's status updates of Pods. Errors are only logged, because a later pass repeats the updates.
    */
   report(writes: readonly Write[], term: number): Promise<void>;
-  evict(evictions: readonly Eviction[], term: number): Promise<void>;
+  evict(evictions: readonly PreemptionEviction[], term: number): Promise<void>;
   record(pod: Pod, note: EventNote): void;
   stop(): void;
 }
 
-export function createBinder(setup: { client: Client; clock: Clock; log: Log; random: Random }): Binder {
+export function createPodBinder(setup: { client: Client; clock: Clock; log: Log; random: Random }): PodBinder {
   const { client, clock, log } = setup;
   /** Event recorders by scheduler profile: an Event names the scheduler that it comes from. */
   const recorders = new Map<string, EventRecorder>();
@@ -82,17 +86,17 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
       log.debug('Pods could not be written', { error: messageOf(error) });
     }
   };
-  const refused: Binder['refused'] = (binding, error, failed) => {
+  const refused: PodBinder['refused'] = (binding, error, failed) => {
     if (!isApiError(error, 'NotFound'))
       log.warn('a binding failed', { pod: binding.info.key, error: messageOf(error) }, NOT_BOUND);
     failed(binding);
   };
   /** Sends all open bindings, and removes those whose outcome is known from `open`. */
-  const attempt = async (open: Set<Binding>, term: number, isInDoubt: boolean, settle: Settle): Promise<void> => {
+  const attempt = async (open: Set<PodBinding>, term: number, isInDoubt: boolean, settle: Settle): Promise<void> => {
     const sent = [...open];
-    const writes = sent.map(({ info, node }) => bindWrite(info.pod, node));
+    const writes = sent.map(({ info, node }) => buildBindWrite(info.pod, node));
     const results = await client.batch(writes, { term });
-    const refusals: [Binding, Error][] = [];
+    const refusals: [PodBinding, Error][] = [];
     for (const [index, binding] of sent.entries()) {
       const result = results[index];
       if (result?.ok === false) refusals.push([binding, result.error]);
@@ -128,14 +132,14 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
       };
       const write = (isInDoubt: boolean) => attempt(open, errand.term, isInDoubt, settle);
       try {
-        await writeSurely(write, errand, { clock, onDoubt, mostMs: DOUBT_MS_MAX });
+        await writeUntilOutcomeKnown(write, errand, { clock, onDoubt, mostMs: DOUBT_MS_MAX });
       } catch (error) {
         for (const binding of open) settle(binding, error);
       }
     },
     async evict(evictions, term) {
       const writes = evictions.map(({ victim, by }) =>
-        evictionWrites(victim.pod, clock.wallMs(), by.pod.spec?.schedulerName ?? DEFAULT_PROFILE),
+        buildPreemptionWrites(victim.pod, clock.wallMs(), by.pod.spec?.schedulerName ?? DEFAULT_PROFILE),
       );
       const reasons = writes.map(([reason]) => reason);
       const deletions = writes.map(([, deletion]) => deletion);
@@ -155,16 +159,16 @@ export function createBinder(setup: { client: Client; clock: Clock; log: Log; ra
 }
 
 /** Called when the outcome of a binding is known. An error means that the binding was not written. */
-type Settle = (binding: Binding, error?: unknown) => void;
+type Settle = (binding: PodBinding, error?: unknown) => void;
 
 /**
  * Reads the Pod from the store to check its binding, since an earlier attempt at the same binding may be why this one
  * was rejected.
  */
-async function isBound(client: Client, { info, node }: Binding): Promise<boolean> {
+async function isBound(client: Client, { info, node }: PodBinding): Promise<boolean> {
   const { namespace = '', name = '' } = info.pod.metadata;
   try {
-    const { metadata, spec } = await client.get<Pod>(PODS, name, { namespace });
+    const { metadata, spec } = await client.get<Pod>(PODS_RESOURCE, name, { namespace });
     return metadata.uid === info.uid && spec?.nodeName === node;
   } catch (error) {
     if (isApiError(error, 'NotFound')) return false;
@@ -172,11 +176,11 @@ async function isBound(client: Client, { info, node }: Binding): Promise<boolean
   }
 }
 
-export const PODS: ResourceRef = { group: '', version: 'v1', resource: 'pods' };
+export const PODS_RESOURCE: ResourceRef = { group: '', version: 'v1', resource: 'pods' };
 
 const idOf = ({ metadata }: Pod) => ({ namespace: metadata.namespace ?? '', name: metadata.name ?? '' });
 
-export function bindWrite(pod: Pod, node: string): Write {
+export function buildBindWrite(pod: Pod, node: string): Write {
   return { verb: 'bind', ...idOf(pod), uid: pod.metadata.uid ?? '', node };
 }
 
@@ -184,11 +188,11 @@ export function bindWrite(pod: Pod, node: string): Write {
  * Builds the writes that evict a preemption victim: a condition with the reason, then a deletion with the Pod's own
  * grace period.
  */
-export function evictionWrites(victim: Pod, nowMs: number, scheduler: string): [Write, Write] {
+export function buildPreemptionWrites(victim: Pod, nowMs: number, scheduler: string): [Write, Write] {
   const condition: PodCondition = {
     type: 'DisruptionTarget',
     status: 'True',
-    reason: PREEMPTED,
+    reason: PREEMPTION_BY_SCHEDULER_REASON,
     message: `${scheduler}: preempting to accommodate a higher priority pod`,
     lastTransitionTime: formatTime(nowMs),
     ...observedGenerationOf(victim),
@@ -197,7 +201,14 @@ export function evictionWrites(victim: Pod, nowMs: number, scheduler: string): [
   const preconditions = { uid: victim.metadata.uid ?? '' };
   const body = { metadata: { uid: victim.metadata.uid }, status: { conditions: [condition] } };
   return [
-    { verb: 'patch', resource: PODS, namespace, name, patch: { type: 'strategic', body }, subresource: 'status' },
-    { verb: 'delete', resource: PODS, namespace, name, options: { preconditions } },
+    {
+      verb: 'patch',
+      resource: PODS_RESOURCE,
+      namespace,
+      name,
+      patch: { type: 'strategic', body },
+      subresource: 'status',
+    },
+    { verb: 'delete', resource: PODS_RESOURCE, namespace, name, options: { preconditions } },
   ];
 }

@@ -9,23 +9,23 @@ import type { Cache } from '#src/client/cache.ts';
 import { type ResourceRef, DISRUPTION_BUDGETS, NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import { type ChangeHandler, objectKey } from '#src/client/object-copy.ts';
-import { createDeviceCopies } from './devices/copies.ts';
-import type { Change } from './framework.ts';
-import { groupKeyOf, type Membership, PodGroups } from './pod-groups.ts';
+import { createDeviceInformers } from './devices/copies.ts';
+import type { SchedulingEvent } from './framework.ts';
+import { PodGroupIndex, podGroupKeyOf, type PodGroupMembership } from './pod-groups.ts';
 import type { PodInfo } from './pod-info.ts';
-import { Snapshot } from './snapshot.ts';
-import { createStorage, type StorageCopies } from './storage.ts';
-import type { Storage } from './volume-needs.ts';
+import { SchedulerSnapshot } from './snapshot.ts';
+import { createStorageInformers, type StorageInformers } from './storage.ts';
+import type { SchedulerStorageView } from './volume-needs.ts';
 
 const POD_GROUPS: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1alpha2', resource: 'podgroups' };
 
-export interface ClusterWatch {
-  readonly snapshot: Snapshot;
-  readonly storage: StorageCopies;
+export interface SchedulerClusterWatch {
+  readonly snapshot: SchedulerSnapshot;
+  readonly storage: StorageInformers;
   pods(): readonly Pod[];
   pod(key: string): Pod | undefined;
   /** Returns the PodGroup to which the Pod belongs, with the group's Pods. */
-  membershipOf(pod: Pod, isPending: (pod: Pod) => boolean): Membership;
+  membershipOf(pod: Pod, isPending: (pod: Pod) => boolean): PodGroupMembership;
   budgets(): readonly PodDisruptionBudget[];
   /** Registers a handler for changes of resource.k8s.io claims, classes and slices. */
   onDevices(this: void, handler: () => void): void;
@@ -41,30 +41,30 @@ export interface ClusterWatch {
   stop(): void;
 }
 
-export interface WatchHandlers {
+export interface SchedulerWatchHandlers {
   /** Called for an unscheduled Pod that is new or has changed. `isNews` is true if more than its status changed. */
   onWaiting(pod: Pod, isNews: boolean): void;
   /** Called when a Pod is bound to a node, has terminated or is deleted. */
   onSettled(key: string): void;
-  onChange(change: Change): void;
+  onChange(change: SchedulingEvent): void;
 }
 
-export function createClusterWatch(
+export function createSchedulerClusterWatch(
   cache: Cache,
-  handlers: WatchHandlers,
-  wholeCopies?: Storage['wholeCopies'],
-): ClusterWatch {
+  handlers: SchedulerWatchHandlers,
+  wholeCopies?: SchedulerStorageView['wholeCopies'],
+): SchedulerClusterWatch {
   const pods = cache.whole<Pod>(PODS);
   const nodes = cache.whole<Node>(NODES);
   const namespaces = cache.whole(NAMESPACES);
   const budgets = cache.whole<PodDisruptionBudget>(DISRUPTION_BUDGETS);
   const podGroups = cache.whole<PodGroup>(POD_GROUPS);
-  const storage = createStorage(cache, wholeCopies);
-  const { devices, ...deviceCopies } = createDeviceCopies(cache, () => handlers.onChange({ type: 'devices' }));
+  const storage = createStorageInformers(cache, wholeCopies);
+  const { devices, ...deviceCopies } = createDeviceInformers(cache, () => handlers.onChange({ type: 'devices' }));
   const all = [pods, nodes, namespaces, budgets, podGroups, storage, deviceCopies];
-  const snapshot = new Snapshot({ storage, devices });
+  const snapshot = new SchedulerSnapshot({ storage, devices });
   const assumed = new Set<string>();
-  const groups = new PodGroups();
+  const groups = new PodGroupIndex();
 
   pods.onChange(podFollower({ snapshot, groups, assumed, handlers }));
   nodes.onChange((type, node, previous) => {
@@ -140,17 +140,17 @@ export function createClusterWatch(
 
 /** Returns the handler that applies a Pod's change to the snapshot and passes it on to `handlers`. */
 function podFollower(copies: {
-  snapshot: Snapshot;
-  groups: PodGroups;
+  snapshot: SchedulerSnapshot;
+  groups: PodGroupIndex;
   /** The Pods that this scheduler has bound and not yet seen as bound. */
   assumed: Set<string>;
-  handlers: WatchHandlers;
+  handlers: SchedulerWatchHandlers;
 }): ChangeHandler<Pod> {
   const { snapshot, groups, assumed, handlers } = copies;
   return (type, pod, previous) => {
     const key = objectKey(pod);
     const node = pod.spec?.nodeName ?? '';
-    const group = groupKeyOf(pod);
+    const group = podGroupKeyOf(pod);
     if (group !== undefined) {
       groups.changed(pod, key, type !== 'DELETED' && !hasEnded(pod));
       if (previous === undefined) handlers.onChange({ type: 'podGroup', key: group });

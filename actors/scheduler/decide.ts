@@ -4,15 +4,20 @@
  * a policy's worker.
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
-import { fitError, noPreemption, preemptionError, type Unfit } from './fit-error.ts';
-import type { Profile } from './framework.ts';
-import type { Search } from './node-answers.ts';
-import { findNode } from './place.ts';
+import { type FitDiagnosis, formatFitError, formatNoPreemption, formatPreemptionError } from './fit-error.ts';
+import type { SchedulerProfile } from './framework.ts';
+import type { NodeSearchState } from './node-answers.ts';
+import { findBestNode } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
-import { findVictims, notEligible, roomUnderWay, type Going } from './preemption.ts';
-import type { Snapshot } from './snapshot.ts';
+import {
+  findPreemptionVictims,
+  preemptionIneligibleReason,
+  nodeWithTerminatingVictims,
+  type PreemptionVictim,
+} from './preemption.ts';
+import type { SchedulerSnapshot } from './snapshot.ts';
 
-export interface Refused {
+export interface UnschedulableResult {
   readonly message: string;
   /** The names of the plugins that rejected the Pod. */
   readonly by: readonly string[];
@@ -24,18 +29,20 @@ export interface Refused {
   readonly victims?: readonly string[];
 }
 
-export type Decision = { node: string; refused?: undefined } | { node?: undefined; refused: Refused };
+export type SchedulingDecision =
+  | { node: string; refused?: undefined }
+  | { node?: undefined; refused: UnschedulableResult };
 
-export interface Deciding {
-  readonly snapshot: Snapshot;
-  readonly search: Search;
+export interface SchedulingContext {
+  readonly snapshot: SchedulerSnapshot;
+  readonly search: NodeSearchState;
   readonly budgets: readonly PodDisruptionBudget[];
   /** The preempted Pods that still exist, keyed by uid. */
-  readonly going: Map<string, Going>;
+  readonly going: Map<string, PreemptionVictim>;
 }
 
 /** Pods that are scheduled together or not at all. Most groups consist of a single Pod. */
-export interface PodGroup {
+export interface SchedulingGroup {
   readonly pods: readonly PodInfo[];
   /** The minimum number of these Pods that must find a node. */
   readonly needed: number;
@@ -43,21 +50,25 @@ export interface PodGroup {
   readonly name?: string;
 }
 
-export function decide(group: PodGroup, profile: Profile, deciding: Deciding): Decision[] {
-  const steps = decideInSteps(group, profile, deciding);
+export function schedulePodGroup(
+  group: SchedulingGroup,
+  profile: SchedulerProfile,
+  deciding: SchedulingContext,
+): SchedulingDecision[] {
+  const steps = schedulePodGroupInSteps(group, profile, deciding);
   for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
 }
 
-/** Like `decide`, but yields after each Pod of a group, so that other work can run. */
-export function* decideInSteps(
-  group: PodGroup,
-  profile: Profile,
-  deciding: Deciding,
-): Generator<undefined, Decision[], undefined> {
+/** Like `schedulePodGroup`, but yields after each Pod of a group, so that other work can run. */
+export function* schedulePodGroupInSteps(
+  group: SchedulingGroup,
+  profile: SchedulerProfile,
+  deciding: SchedulingContext,
+): Generator<undefined, SchedulingDecision[], undefined> {
   const [first] = group.pods;
   if (group.pods.length === 1 && group.needed <= 1 && first !== undefined) return [decideOne(first, profile, deciding)];
   const { snapshot } = deciding;
-  const decisions: Decision[] = [];
+  const decisions: SchedulingDecision[] = [];
   for (const pod of group.pods) {
     decisions.push(decideOne(pod, profile, deciding, false));
     yield;
@@ -86,24 +97,28 @@ const GANG = 'GangScheduling';
  * if preemption would not help.
  */
 function* preemptForGroup(
-  group: PodGroup,
-  profile: Profile,
-  deciding: Deciding,
-  decisions: readonly Decision[],
-): Generator<undefined, Decision[] | undefined, undefined> {
+  group: SchedulingGroup,
+  profile: SchedulerProfile,
+  deciding: SchedulingContext,
+  decisions: readonly SchedulingDecision[],
+): Generator<undefined, SchedulingDecision[] | undefined, undefined> {
   const { snapshot, going } = deciding;
   const message = `pod group "${group.name}" waits until less important pods have ended`;
   /**
    * Keep the plugins that rejected the Pod earlier in `by`, because the termination of another Pod may change their
    * result.
    */
-  const keep = (node: string, by: readonly string[] = []): Refused => ({ message, by: [...by, GANG], nominated: node });
+  const keep = (node: string, by: readonly string[] = []): UnschedulableResult => ({
+    message,
+    by: [...by, GANG],
+    nominated: node,
+  });
   const waiting = decisions.map(({ node, refused }) => refused ?? keep(node ?? ''));
   let found = decisions.filter(({ node }) => node !== undefined).length;
   for (const [index, pod] of group.pods.entries()) {
     if (found >= group.needed) break;
     if (decisions[index]?.node !== undefined) continue;
-    const underWay = roomUnderWay(pod, snapshot);
+    const underWay = nodeWithTerminatingVictims(pod, snapshot);
     const { node = underWay, refused } = underWay === undefined ? decideOne(pod, profile, deciding) : {};
     waiting[index] = node === undefined && refused !== undefined ? refused : keep(node ?? '', waiting[index]?.by);
     if ((waiting[index].nominated ?? '') !== '') found += 1;
@@ -126,28 +141,38 @@ function* preemptForGroup(
   return undefined;
 }
 
-function decideOne(pod: PodInfo, profile: Profile, deciding: Deciding, mayEvict = true): Decision {
+function decideOne(
+  pod: PodInfo,
+  profile: SchedulerProfile,
+  deciding: SchedulingContext,
+  mayEvict = true,
+): SchedulingDecision {
   const { snapshot, search } = deciding;
-  const { node, unfit } = findNode(pod, snapshot, profile, search);
+  const { node, unfit } = findBestNode(pod, snapshot, profile, search);
   if (node !== undefined) {
     snapshot.place(pod, node.name);
     return { node: node.name };
   }
-  const outcome = mayEvict ? preemptFor(pod, profile, unfit, deciding) : { message: fitError(unfit) };
+  const outcome = mayEvict ? preemptFor(pod, profile, unfit, deciding) : { message: formatFitError(unfit) };
   return { refused: { ...outcome, by: [...unfit.by] } };
 }
 
 /** Preempts lower-priority Pods, where that helps. */
-function preemptFor(pod: PodInfo, profile: Profile, unfit: Unfit, deciding: Deciding): Omit<Refused, 'by'> {
+function preemptFor(
+  pod: PodInfo,
+  profile: SchedulerProfile,
+  unfit: FitDiagnosis,
+  deciding: SchedulingContext,
+): Omit<UnschedulableResult, 'by'> {
   const { snapshot, going, budgets, search } = deciding;
-  if (unfit.nodes === 0) return { message: fitError(unfit) };
-  const reason = notEligible(pod, unfit, snapshot);
-  if (reason !== undefined) return { message: fitError(unfit, noPreemption(reason)) };
-  const found = findVictims({ pod, unfit, snapshot, profile, budgets, going, search });
-  if (found === undefined) return { message: fitError(unfit, preemptionError(unfit)), nominated: '' };
+  if (unfit.nodes === 0) return { message: formatFitError(unfit) };
+  const reason = preemptionIneligibleReason(pod, unfit, snapshot);
+  if (reason !== undefined) return { message: formatFitError(unfit, formatNoPreemption(reason)) };
+  const found = findPreemptionVictims({ pod, unfit, snapshot, profile, budgets, going, search });
+  if (found === undefined) return { message: formatFitError(unfit, formatPreemptionError(unfit)), nominated: '' };
   const { node, victims } = found;
   snapshot.nominate(pod, node.name);
   for (const victim of victims) going.set(victim.uid, { info: victim });
   node.changed();
-  return { message: fitError(unfit), nominated: node.name, victims: victims.map(({ key }) => key) };
+  return { message: formatFitError(unfit), nominated: node.name, victims: victims.map(({ key }) => key) };
 }

@@ -1,13 +1,13 @@
 /** Explains for `kontiki why` why a Pod does or does not fit on each node. It checks all nodes and changes nothing. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Profile } from './framework.ts';
+import type { SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
-import { prepare, rank } from './place.ts';
-import { podInfo } from './pod-info.ts';
+import { prepareFilters, rankFeasibleNodes } from './place.ts';
+import { buildPodInfo } from './pod-info.ts';
 import { profileOf } from './profiles.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { SchedulerSnapshot } from './snapshot.ts';
 
-export interface Explanation {
+export interface PlacementExplanation {
   /** The feasible nodes, best first. `parts` holds the weighted score of each plugin; they add up to `score`. */
   readonly fits: readonly { node: string; score: number; parts: Record<string, number> }[];
   /**
@@ -21,11 +21,11 @@ export interface Explanation {
  * Explains the placement of a Pod. `profile` defaults to that of the Pod's schedulerName. A bound Pod is explained as
  * if it were unscheduled.
  */
-export function explainPod(
+export function explainPodPlacement(
   pod: Pod,
-  snapshot: Snapshot,
-  profile: Profile | undefined = profileOf(pod.spec?.schedulerName),
-): Explanation {
+  snapshot: SchedulerSnapshot,
+  profile: SchedulerProfile | undefined = profileOf(pod.spec?.schedulerName),
+): PlacementExplanation {
   if (profile === undefined) {
     const reason = `no scheduler here is called '${pod.spec?.schedulerName}'`;
     return {
@@ -34,13 +34,13 @@ export function explainPod(
     };
   }
   const { nodeName, ...spec } = pod.spec ?? { containers: [] };
-  const info = podInfo({ ...pod, spec });
+  const info = buildPodInfo({ ...pod, spec });
   const here = nodeName === undefined || snapshot.nodeOf(info.key) === undefined ? undefined : nodeName;
   const placed = here === undefined ? undefined : snapshot.node(here)?.pods.find(({ key }) => key === info.key);
   // The Pod's own requests and ports must not count against it on its present node.
   if (placed !== undefined) snapshot.removePod(info.key);
   try {
-    const checks = prepare(info, snapshot, profile);
+    const checks = prepareFilters(info, snapshot, profile);
     const nodes = snapshot.nodes.map(({ name }) => name);
     if (checks.obstacle !== undefined) return { fits: [], refused: [{ reason: checks.obstacle, nodes }] };
     const fits: NodeInfo[] = [];
@@ -64,7 +64,11 @@ export function explainPod(
       return { reason, nodes: names.toSorted(), ...(remedy === undefined ? {} : { remedy }) };
     });
     return {
-      fits: rank(info, snapshot, profile, fits).map(({ node, score, parts }) => ({ node: node.name, score, parts })),
+      fits: rankFeasibleNodes(info, snapshot, profile, fits).map(({ node, score, parts }) => ({
+        node: node.name,
+        score,
+        parts,
+      })),
       refused: refused.toSorted((a, b) => b.nodes.length - a.nodes.length || (a.reason < b.reason ? -1 : 1)),
     };
   } finally {

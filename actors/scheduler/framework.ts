@@ -5,10 +5,10 @@
  */
 import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { SchedulerSnapshot } from './snapshot.ts';
 
 /** The reasons why a node cannot take a Pod. */
-export interface Refusal {
+export interface FilterFailure {
   readonly reasons: readonly string[];
   /** True if preempting other Pods would not help. */
   readonly unresolvable: boolean;
@@ -23,7 +23,7 @@ export interface NodeFilter {
    * Returns why a node is rejected, if it is. It must read the snapshot on each call, because preemption calls it again
    * with Pods removed.
    */
-  refuse?(node: NodeInfo): Refusal | undefined;
+  refuse?(node: NodeInfo): FilterFailure | undefined;
 }
 
 export interface NodeScore {
@@ -36,7 +36,7 @@ export interface NodeScore {
 }
 
 /** A change of the cluster that may let a waiting Pod fit. */
-export type Change =
+export type SchedulingEvent =
   | { type: 'podGone'; pod: PodInfo; node: string }
   | { type: 'podPlaced'; pod: PodInfo; node: string }
   | { type: 'podRelabelled'; pod: PodInfo }
@@ -48,7 +48,7 @@ export type Change =
   | { type: 'podGroup'; key: string }
   | { type: 'anything' };
 
-export interface Plugin {
+export interface SchedulerPlugin {
   readonly name: string;
   /**
    * The extension points whose results are cached per node until the node changes, because they depend only on the node
@@ -56,20 +56,20 @@ export interface Plugin {
    */
   readonly remembered?: readonly ('filter' | 'score')[];
   /** Prepares the filter, once per Pod. Returns undefined if this plugin does not apply to the Pod. */
-  filter?(pod: PodInfo, snapshot: Snapshot): NodeFilter | undefined;
+  filter?(pod: PodInfo, snapshot: SchedulerSnapshot): NodeFilter | undefined;
   /** Prepares the scoring for a Pod. `fits` are the nodes that will be scored. */
-  score?(pod: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined;
+  score?(pod: PodInfo, snapshot: SchedulerSnapshot, fits: readonly NodeInfo[]): NodeScore | undefined;
   /** Returns true if a Pod that this rule refused may fit after the change. Without this function any change may help. */
-  mayHelp?(pod: PodInfo, change: Change): boolean;
+  mayHelp?(pod: PodInfo, change: SchedulingEvent): boolean;
   /** Explains what would make the Pod fit where it was refused. */
-  remedy?(pod: PodInfo, reason: string, snapshot: Snapshot): string | undefined;
+  remedy?(pod: PodInfo, reason: string, snapshot: SchedulerSnapshot): string | undefined;
 }
 
-export interface Profile {
+export interface SchedulerProfile {
   /** The name by which Pods choose this profile: `spec.schedulerName`. */
   readonly name: string;
-  readonly filters: readonly Plugin[];
-  readonly scores: readonly { readonly plugin: Plugin; readonly weight: number }[];
+  readonly filters: readonly SchedulerPlugin[];
+  readonly scores: readonly { readonly plugin: SchedulerPlugin; readonly weight: number }[];
   /**
    * The search ends when this percentage of all nodes is feasible. If undefined, the scheduler's setting applies
    * (place.ts).
@@ -77,14 +77,14 @@ export interface Profile {
   readonly percentageOfNodesToScore?: number;
 }
 
-export const SCORE_MAX = 100;
+export const NODE_SCORE_MAX = 100;
 
 /** Scales the scores so that the largest becomes 100, or 0 with `reverse`. */
 export function normalizeByMax(scores: number[], reverse = false): void {
   let most = 0;
   for (const score of scores) most = Math.max(most, score);
   for (let i = 0; i < scores.length; i += 1) {
-    const score = most === 0 ? 0 : Math.floor((SCORE_MAX * (scores[i] ?? 0)) / most);
-    scores[i] = reverse ? SCORE_MAX - score : score;
+    const score = most === 0 ? 0 : Math.floor((NODE_SCORE_MAX * (scores[i] ?? 0)) / most);
+    scores[i] = reverse ? NODE_SCORE_MAX - score : score;
   }
 }

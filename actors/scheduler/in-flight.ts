@@ -19,7 +19,7 @@ const AWAITED_MAX = 2;
 /** The maximum number of batches with an unknown outcome. Beyond it, further batches would only end up unknown too. */
 const IN_DOUBT_MAX = 16;
 
-export class InFlight {
+export class InFlightBindings {
   readonly #log: Log;
   /** The batches that have not finished. */
   readonly #open = new Set<Promise<void>>();

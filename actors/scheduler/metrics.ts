@@ -3,14 +3,14 @@ import type { Metrics } from '#src/base/metrics.ts';
 import type { PolicyReport } from './placer.ts';
 import type { SchedulingQueue } from './queue.ts';
 
-export type AttemptResult = 'scheduled' | 'unschedulable' | 'error';
+export type SchedulingAttemptResult = 'scheduled' | 'unschedulable' | 'error';
 /**
  * Records a scheduling attempt. `seconds` is the duration of the decision; `sinceCreated` is the age of a Pod that was
  * scheduled.
  */
-export type CountAttempt = (
+export type SchedulingAttemptRecorder = (
   profile: string,
-  result: AttemptResult,
+  result: SchedulingAttemptResult,
   times?: { seconds: number; sinceCreated?: number },
 ) => void;
 
@@ -21,7 +21,7 @@ const doubled = (first: number): number[] =>
 export function exportSchedulerMetrics(
   metrics: Metrics | undefined,
   { queue, policies }: { queue: SchedulingQueue; policies: () => readonly PolicyReport[] },
-): CountAttempt {
+): SchedulingAttemptRecorder {
   if (metrics === undefined) return () => undefined;
   const pending = metrics.gauge('scheduler_pending_pods', 'Pods that wait for a node, by queue.', ['queue']);
   const errors = metrics.gauge('kontiki_scheduler_policy_errors', 'What a policy did wrong since this node started.', [

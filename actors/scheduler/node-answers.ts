@@ -4,15 +4,15 @@
  * (Plugin.remembered).
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { NodeFilter, NodeScore, Profile, Refusal } from './framework.ts';
-import type { NodeBoard, NodeInfo } from './node-info.ts';
-import { kindOf, type PodInfo } from './pod-info.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { FilterFailure, NodeFilter, NodeScore, SchedulerProfile } from './framework.ts';
+import type { NodeInfo, NodeVersionTable } from './node-info.ts';
+import { podEquivalenceKey, type PodInfo } from './pod-info.ts';
+import type { SchedulerSnapshot } from './snapshot.ts';
 
 /**
  * A node on which preemption would make room: the victims, and the number of them that violate a PodDisruptionBudget.
  */
-export interface Candidate {
+export interface PreemptionCandidate {
   readonly node: NodeInfo;
   readonly victims: readonly PodInfo[];
   readonly violations: number;
@@ -23,8 +23,8 @@ export interface Candidate {
   readonly oldest: string;
 }
 
-export interface Answer {
-  readonly refusal: Refusal;
+export interface PluginRejection {
+  readonly refusal: FilterFailure;
   /** The plugin that rejected the node. */
   readonly by: string;
 }
@@ -42,12 +42,12 @@ const NODE_BYTES = 64;
 /** The maximum number of distinct rejections (such as combinations of missing resources) per equivalence class. */
 const ANSWERS_MAX = 4_096;
 
-export class NodeAnswers {
+export class NodeResultCache {
   /** The names of the only nodes that can run such a Pod. */
   readonly only: readonly string[] | undefined;
   readonly #filters: Asked<NodeFilter>[] = [];
   readonly #scores: Asked<NodeScore>[] = [];
-  readonly #board: NodeBoard;
+  readonly #board: NodeVersionTable;
   /** The version of each node, by slot, for which the cached results are valid. */
   #askedAt = new Float64Array(0);
   /** The filter result of each node, by slot: 0 if the Pod fits, otherwise an index into `#answers`. */
@@ -58,12 +58,12 @@ export class NodeAnswers {
    * they save.
    */
   readonly #pointsOfFew = new Map<number, number>();
-  readonly #answers: (Answer | undefined)[] = [undefined];
-  readonly #candidates: (Candidate | undefined)[] = [];
+  readonly #answers: (PluginRejection | undefined)[] = [undefined];
+  readonly #candidates: (PreemptionCandidate | undefined)[] = [];
   /** The version of each node, by slot, for which its preemption candidate is valid. */
   #triedAt = new Float64Array(0);
 
-  constructor(pod: PodInfo, snapshot: Snapshot, profile: Profile) {
+  constructor(pod: PodInfo, snapshot: SchedulerSnapshot, profile: SchedulerProfile) {
     this.#board = snapshot.board;
     for (const plugin of profile.filters) {
       const rule = plugin.remembered?.includes('filter') === true ? plugin.filter?.(pod, snapshot) : undefined;
@@ -78,7 +78,7 @@ export class NodeAnswers {
   }
 
   /** Runs the filters without reading or writing the cache, for trials on a temporarily modified node. */
-  ask(node: NodeInfo): Answer | undefined {
+  ask(node: NodeInfo): PluginRejection | undefined {
     for (const { name, rule } of this.#filters) {
       const refusal = rule.refuse?.(node);
       if (refusal !== undefined) return { refusal, by: name };
@@ -91,7 +91,7 @@ export class NodeAnswers {
    * other nodes it reads only numeric tables. `counts` has the number of nodes for each result code.
    */
   scan(
-    { nodes, slots }: Pick<Snapshot, 'nodes' | 'slots'>,
+    { nodes, slots }: Pick<SchedulerSnapshot, 'nodes' | 'slots'>,
     from: number,
     use: (node: NodeInfo) => boolean,
   ): { asked: number; counts: number[] } {
@@ -115,17 +115,17 @@ export class NodeAnswers {
     return { asked, counts };
   }
 
-  answerOf(code: number): Answer | undefined {
+  answerOf(code: number): PluginRejection | undefined {
     return this.#answers[code];
   }
 
   /** Returns the cached rejection of the node in this slot. */
-  refusalAt(slot: number): Refusal | undefined {
+  refusalAt(slot: number): FilterFailure | undefined {
     return this.#answers[this.#codes[slot] ?? 0]?.refusal;
   }
 
   /** Returns a node's filter result, and re-evaluates the node only if it has changed. */
-  of(node: NodeInfo): Answer | undefined {
+  of(node: NodeInfo): PluginRejection | undefined {
     const { slot } = node;
     if (this.only !== undefined) {
       const answer = this.ask(node);
@@ -146,11 +146,11 @@ export class NodeAnswers {
     return this.#triedAt[slot] === this.#board.versions[slot];
   }
 
-  candidateAt(slot: number): Candidate | undefined {
+  candidateAt(slot: number): PreemptionCandidate | undefined {
     return this.#candidates[slot];
   }
 
-  setCandidate(slot: number, candidate: Candidate | undefined): void {
+  setCandidate(slot: number, candidate: PreemptionCandidate | undefined): void {
     if (slot >= this.#triedAt.length) this.#triedAt = grown(this.#triedAt, new Float64Array(Math.max(64, 2 * slot)));
     while (this.#candidates.length <= slot) this.#candidates.push(undefined);
     this.#candidates[slot] = candidate;
@@ -177,7 +177,7 @@ export class NodeAnswers {
     return points;
   }
 
-  #codeOf(answer: Answer): number {
+  #codeOf(answer: PluginRejection): number {
     const known = this.#answers.findIndex((one) => one?.refusal === answer.refusal && one.by === answer.by);
     if (known >= 0) return known;
     if (this.#answers.length >= ANSWERS_MAX)
@@ -192,7 +192,7 @@ function grown<T extends Float64Array | Uint16Array>(from: T, to: T): T {
 }
 
 /** The state of a search through the nodes, from which the next search resumes. */
-export class Search {
+export class NodeSearchState {
   /**
    * The index at which the last search ended. The next search begins there, so that all nodes are considered over time.
    */
@@ -200,7 +200,7 @@ export class Search {
   /** The number of nodes checked so far, as a measure of the work done. */
   asked = 0;
   readonly percentageOfNodesToScore: number;
-  readonly #kinds: BoundedCache<string, NodeAnswers>;
+  readonly #kinds: BoundedCache<string, NodeResultCache>;
 
   /** Raise `kindsMax` for workloads with many different Pod shapes. Each cached shape costs a few numbers per node. */
   constructor({ percentageOfNodesToScore = 0, kindsMax = KINDS_MAX } = {}) {
@@ -208,11 +208,11 @@ export class Search {
     this.#kinds = new BoundedCache({ bytesMax: 256 * MIB, entriesMax: 2 * kindsMax });
   }
 
-  answersFor(pod: PodInfo, snapshot: Snapshot, profile: Profile): NodeAnswers {
-    const key = `${profile.name} ${kindOf(pod)}`;
+  answersFor(pod: PodInfo, snapshot: SchedulerSnapshot, profile: SchedulerProfile): NodeResultCache {
+    const key = `${profile.name} ${podEquivalenceKey(pod)}`;
     const known = this.#kinds.get(key);
     if (known !== undefined) return known;
-    const made = new NodeAnswers(pod, snapshot, profile);
+    const made = new NodeResultCache(pod, snapshot, profile);
     if (made.only === undefined) this.#kinds.set(key, made, snapshot.nodes.length * NODE_BYTES);
     return made;
   }

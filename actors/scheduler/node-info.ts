@@ -2,14 +2,14 @@
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import { add, allocatable, type Amounts, podInfo, type PodInfo, subtract } from './pod-info.ts';
-import type { Labels } from './selection.ts';
+import { add, allocatable, type Amounts, buildPodInfo, type PodInfo, subtract } from './pod-info.ts';
+import type { LabelValues } from './selection.ts';
 
 /**
  * Stores the versions and Pod counts of all nodes of a snapshot in contiguous arrays. Otherwise a scan of thousands of
  * nodes for the one that changed would incur a CPU cache miss for each.
  */
-export class NodeBoard {
+export class NodeVersionTable {
   #changes = 0;
   /** The version of each node, by slot. */
   versions = new Float64Array(1);
@@ -38,9 +38,9 @@ export class NodeInfo {
   readonly name: string;
   /** The node's index in the snapshot's per-node arrays. */
   readonly slot: number;
-  readonly #board: NodeBoard;
+  readonly #board: NodeVersionTable;
   node: Node;
-  labels: Labels = {};
+  labels: LabelValues = {};
   /** The node's domain by HOSTNAME_LABEL. */
   host = '';
   /** The node's zone as `zone/NAME`, which cannot collide with a host name; undefined if it has no zone. */
@@ -58,7 +58,7 @@ export class NodeInfo {
   /** The host ports in use, such as `TCP/0.0.0.0/80`, each with its number of users. */
   readonly hostPorts = new Map<string, number>();
 
-  constructor(node: Node, board = new NodeBoard(), slot = 0) {
+  constructor(node: Node, board = new NodeVersionTable(), slot = 0) {
     board.grow(slot + 1);
     board.podCounts[slot] = 0;
     this.#board = board;
@@ -125,16 +125,16 @@ export class NodeInfo {
   }
 }
 
-export function nodeInfo(node: Node, pods: readonly Pod[]): NodeInfo {
+export function buildNodeInfo(node: Node, pods: readonly Pod[]): NodeInfo {
   const info = new NodeInfo(node);
-  for (const pod of pods) info.add(podInfo(pod));
+  for (const pod of pods) info.add(buildPodInfo(pod));
   return info;
 }
 
 /** Returns a copy of the node with one more Pod. */
-export function withPod(info: NodeInfo, pod: Pod): NodeInfo {
+export function nodeInfoWithPod(info: NodeInfo, pod: Pod): NodeInfo {
   const copy = new NodeInfo(info.node);
   for (const there of info.pods) copy.add(there);
-  copy.add(podInfo(pod));
+  copy.add(buildPodInfo(pod));
   return copy;
 }

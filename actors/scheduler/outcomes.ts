@@ -9,57 +9,61 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { type Binder, type Binding, type Eviction, PODS } from './binder.ts';
-import type { ClusterWatch } from './cluster-watch.ts';
-import type { Deciding, Decision, Refused } from './decide.ts';
-import { type ClaimWriter, releaseWrites } from './devices/claim-writes.ts';
-import type { CountAttempt } from './metrics.ts';
-import type { PlacedGroup, Placer } from './placer.ts';
-import { CLAIM_ELSEWHERE } from './plugins/dynamic-resources.ts';
-import { gangScheduling } from './pod-groups.ts';
-import { type PodInfo, podInfo } from './pod-info.ts';
-import type { SchedulingQueue, Waiter } from './queue.ts';
-import { volumeNeeds } from './volume-needs.ts';
+import { type PodBinder, type PodBinding, PODS_RESOURCE, type PreemptionEviction } from './binder.ts';
+import type { SchedulerClusterWatch } from './cluster-watch.ts';
+import type { SchedulingContext, SchedulingDecision, UnschedulableResult } from './decide.ts';
+import { buildClaimReleaseWrites, type ResourceClaimWriter } from './devices/claim-writes.ts';
+import type { SchedulingAttemptRecorder } from './metrics.ts';
+import type { PodPlacer, ProfiledPodGroup } from './placer.ts';
+import { CLAIM_NOT_ON_NODE_REASON } from './plugins/dynamic-resources.ts';
+import { gangSchedulingPlugin } from './pod-groups.ts';
+import { buildPodInfo, type PodInfo } from './pod-info.ts';
+import type { QueuedPod, SchedulingQueue } from './queue.ts';
+import { computeVolumeConstraints } from './volume-needs.ts';
 
-export interface PassSetup {
-  watch: ClusterWatch;
+export interface SchedulingPassSetup {
+  watch: SchedulerClusterWatch;
   queue: SchedulingQueue;
-  binder: Binder;
-  claims: ClaimWriter;
-  placer: Placer;
-  deciding: Omit<Deciding, 'budgets'>;
+  binder: PodBinder;
+  claims: ResourceClaimWriter;
+  placer: PodPlacer;
+  deciding: Omit<SchedulingContext, 'budgets'>;
   clock: Clock;
   log: Log;
   isPending: (pod: Pod) => boolean;
-  count: CountAttempt;
+  count: SchedulingAttemptRecorder;
 }
 
 /** The writes for one batch of Pods. */
-export interface Decisions {
-  bindings: Binding[];
-  evictions: Eviction[];
+export interface SchedulingBatchWrites {
+  bindings: PodBinding[];
+  evictions: PreemptionEviction[];
   /** The writes that record why Pods are pending, and the nodes selected for claims. */
   notes: Write[];
 }
 
-const attemptsBy = (waiters: readonly Waiter[]): Map<string, number> =>
+const attemptsBy = (waiters: readonly QueuedPod[]): Map<string, number> =>
   new Map(waiters.map(({ key, attempts }) => [key, attempts]));
 
 /** The effects of one batch. `isCurrent` returns true while this node leads in the term of the batch. */
-export class Outcomes {
-  readonly decisions: Decisions = { bindings: [], evictions: [], notes: [] };
-  readonly #setup: PassSetup;
+export class SchedulingBatchEffects {
+  readonly decisions: SchedulingBatchWrites = { bindings: [], evictions: [], notes: [] };
+  readonly #setup: SchedulingPassSetup;
   readonly #attempts: ReadonlyMap<string, number>;
   readonly #isCurrent: () => boolean;
 
-  constructor(setup: PassSetup, waiters: readonly Waiter[], isCurrent: () => boolean) {
+  constructor(setup: SchedulingPassSetup, waiters: readonly QueuedPod[], isCurrent: () => boolean) {
     this.#setup = setup;
     this.#attempts = attemptsBy(waiters);
     this.#isCurrent = isCurrent;
   }
 
   /** Applies the decisions for a group, one per Pod. `seconds` is the duration of one decision. */
-  take({ pods, profile, needed }: PlacedGroup, decided: readonly Decision[] | undefined, seconds: number): void {
+  take(
+    { pods, profile, needed }: ProfiledPodGroup,
+    decided: readonly SchedulingDecision[] | undefined,
+    seconds: number,
+  ): void {
     const { queue, count } = this.#setup;
     const isPlaced = (info: PodInfo, index: number): boolean =>
       decided?.[index]?.node !== undefined && this.#isSame(info);
@@ -106,7 +110,7 @@ export class Outcomes {
       const key = objectKey(pod);
       if (!isPending(pod) || watch.isAssumed(key) || queue.isParked(key)) continue;
       watch.restore(key);
-      queue.backOff(podInfo(pod), this.#attemptsOf(key));
+      queue.backOff(buildPodInfo(pod), this.#attemptsOf(key));
     }
   }
 
@@ -123,8 +127,8 @@ export class Outcomes {
   }
 
   /** Returns the Pod's claims whose volumes are yet to be provisioned or bound on the chosen node. */
-  #undecidedOf({ pod, claims }: PodInfo): ReturnType<typeof volumeNeeds>['undecided'] {
-    return claims.length === 0 ? [] : volumeNeeds(pod, this.#setup.watch.storage).undecided;
+  #undecidedOf({ pod, claims }: PodInfo): ReturnType<typeof computeVolumeConstraints>['undecided'] {
+    return claims.length === 0 ? [] : computeVolumeConstraints(pod, this.#setup.watch.storage).undecided;
   }
 
   /**
@@ -146,18 +150,19 @@ export class Outcomes {
     queue.backOff(info, this.#attemptsOf(info.key));
   }
 
-  #refuse(info: PodInfo, refused: Refused, profile: PlacedGroup['profile']): void {
+  #refuse(info: PodInfo, refused: UnschedulableResult, profile: ProfiledPodGroup['profile']): void {
     const { watch, queue, binder, clock } = this.#setup;
     const { snapshot, storage } = watch;
     const { evictions, notes } = this.decisions;
     const { message, nominated } = refused;
-    const known = [...profile.filters, gangScheduling];
+    const known = [...profile.filters, gangSchedulingPlugin];
     // A policy's filter does not declare which changes matter to it, so any change requeues the Pod.
     const plugins = refused.by.map((name) => known.find((one) => one.name === name) ?? { name });
     queue.park(info, this.#attemptsOf(info.key), plugins);
     storage.tryAgain(info.claims);
     binder.record(info.pod, { type: 'Warning', reason: 'FailedScheduling', message });
-    if (message.includes(CLAIM_ELSEWHERE) && snapshot.devices) notes.push(...releaseWrites(info, snapshot.devices));
+    if (message.includes(CLAIM_NOT_ON_NODE_REASON) && snapshot.devices)
+      notes.push(...buildClaimReleaseWrites(info, snapshot.devices));
     notes.push(...[waitingWrite(info.pod, message, nominated, clock.wallMs()) ?? []].flat());
     for (const key of refused.victims ?? []) {
       const victim = snapshot.podAt(key);
@@ -182,13 +187,13 @@ export class Outcomes {
       if (pod === undefined || other.priority >= info.priority || nominatedNodeName !== node) continue;
       watch.snapshot.denominate(other.key);
       const object: Pod = { ...pod, status };
-      this.decisions.notes.push({ verb: 'update', resource: PODS, subresource: 'status', object });
+      this.decisions.notes.push({ verb: 'update', resource: PODS_RESOURCE, subresource: 'status', object });
       queue.backOff(other, 0);
     }
   }
 
   /** Discards a decision that is no longer valid, because the Pod is gone or this node is no longer the leader. */
-  #drop(info: PodInfo, refused: Refused | undefined): void {
+  #drop(info: PodInfo, refused: UnschedulableResult | undefined): void {
     const { watch, queue, deciding } = this.#setup;
     watch.restore(info.key);
     watch.snapshot.denominate(info.key);
@@ -203,7 +208,10 @@ export class Outcomes {
 }
 
 /** Called after the evictions were written or abandoned. Victims that are not terminating may be chosen again. */
-export function releaseVictims({ watch, deciding }: PassSetup, evictions: readonly Eviction[]): void {
+export function releaseVictims(
+  { watch, deciding }: SchedulingPassSetup,
+  evictions: readonly PreemptionEviction[],
+): void {
   const { snapshot } = watch;
   for (const { victim, node } of evictions) {
     const info = snapshot.podAt(victim.key)?.info;
@@ -237,5 +245,5 @@ function waitingWrite(pod: Pod, message: string, nominated: string | undefined, 
   const status = { ...others, conditions, ...(node === undefined ? {} : { nominatedNodeName: node }) };
   const object: Pod = { ...pod, status };
   // The update is conditional on the resourceVersion. If the Pod changes meanwhile, it is scheduled again anyway.
-  return { verb: 'update', resource: PODS, subresource: 'status', object };
+  return { verb: 'update', resource: PODS_RESOURCE, subresource: 'status', object };
 }

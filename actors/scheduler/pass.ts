@@ -4,21 +4,26 @@
  * Read next: placer.ts (makes the decisions).
  */
 import { Slices } from '#src/base/slices.ts';
-import type { Binding } from './binder.ts';
-import { InFlight } from './in-flight.ts';
-import { type Decisions, Outcomes, type PassSetup, releaseVictims } from './outcomes.ts';
-import type { Pause } from './placer.ts';
+import type { PodBinding } from './binder.ts';
+import { InFlightBindings } from './in-flight.ts';
+import {
+  releaseVictims,
+  SchedulingBatchEffects,
+  type SchedulingBatchWrites,
+  type SchedulingPassSetup,
+} from './outcomes.ts';
+import type { YieldIfDue } from './placer.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
-import type { Waiter } from './queue.ts';
-import type { Errand } from './sure-writes.ts';
-import { groupsOf } from './waiting-groups.ts';
+import type { QueuedPod } from './queue.ts';
+import type { LeaderWriteContext } from './sure-writes.ts';
+import { groupQueuedPods } from './waiting-groups.ts';
 
 /** The most nodes checked in one slice. It alone bounds the slice where the clock does not advance (virtual time). */
 export const NODE_CHECKS_PER_SLICE = 20_000;
 /** The maximum number of bindings in one proposal. Each replica of the store applies them in one event-loop turn. */
 export const BINDINGS_PER_BATCH = 256;
 
-export interface Pass {
+export interface SchedulingPass {
   /**
    * Schedules until no Pod is ready, or until `isCurrent` returns false. Bindings with an unknown outcome may still be
    * in progress afterwards.
@@ -26,17 +31,17 @@ export interface Pass {
   run(term: number, isCurrent: () => boolean): Promise<void>;
 }
 
-export function createPass(setup: PassSetup): Pass {
+export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass {
   const { watch, queue, binder, count } = setup;
-  const inFlight = new InFlight(setup.log);
+  const inFlight = new InFlightBindings(setup.log);
   const pauses = createPauses(setup);
   /** Returns true while the leader term of the bindings in flight is still current. */
   let isSameOffice = (): boolean => true;
 
-  const decideAll = async (waiters: readonly Waiter[], isCurrent: () => boolean): Promise<Decisions> => {
-    const outcomes = new Outcomes(setup, waiters, isCurrent);
+  const decideAll = async (waiters: readonly QueuedPod[], isCurrent: () => boolean): Promise<SchedulingBatchWrites> => {
+    const outcomes = new SchedulingBatchEffects(setup, waiters, isCurrent);
     try {
-      const groups = groupsOf(waiters, setup);
+      const groups = groupQueuedPods(waiters, setup);
       pauses.begin();
       const askedMs = setup.clock.monotonicMs();
       const decided = await setup.placer.decide(groups, pauses.between);
@@ -50,8 +55,8 @@ export function createPass(setup: PassSetup): Pass {
     }
   };
 
-  const send = (bindings: readonly Binding[], errand: Omit<Errand, 'doubted'>) => {
-    const failed = ({ info, node, attempts }: Binding) => {
+  const send = (bindings: readonly PodBinding[], errand: Omit<LeaderWriteContext, 'doubted'>) => {
+    const failed = ({ info, node, attempts }: PodBinding) => {
       count(info.pod.spec?.schedulerName ?? DEFAULT_PROFILE, 'error');
       // Check the uid: a new Pod of the same name may have its own placement by now.
       if (watch.snapshot.podAt(info.key)?.info.uid === info.uid) watch.forgetAssumed(info.key);
@@ -88,7 +93,7 @@ export function createPass(setup: PassSetup): Pass {
 }
 
 /** Creates the function that yields to the event loop once scheduling has used up a time slice. */
-function createPauses({ clock, deciding }: PassSetup): { begin: () => void; between: Pause } {
+function createPauses({ clock, deciding }: SchedulingPassSetup): { begin: () => void; between: YieldIfDue } {
   const { search } = deciding;
   const slice = new Slices(clock, Infinity);
   const begin = (): void => {
@@ -108,10 +113,10 @@ function createPauses({ clock, deciding }: PassSetup): { begin: () => void; betw
  * Writes the device allocations and then binds the Pods. The order matters, because the kubelet reads the allocation.
  */
 async function bindWithClaims(
-  { claims, binder }: PassSetup,
-  bindings: readonly Binding[],
-  errand: Errand,
-  failed: (binding: Binding) => void,
+  { claims, binder }: SchedulingPassSetup,
+  bindings: readonly PodBinding[],
+  errand: LeaderWriteContext,
+  failed: (binding: PodBinding) => void,
 ): Promise<void> {
   const ready = await claims.reserve(bindings, errand, (binding, error) => binder.refused(binding, error, failed));
   if (ready.length > 0) await binder.bind(ready, errand, failed);

@@ -4,18 +4,18 @@
  * order (Snapshot.nodes).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { fitError, preemptionError, type Unfit } from './fit-error.ts';
-import type { NodeFilter, Profile, Refusal } from './framework.ts';
+import { type FitDiagnosis, formatFitError, formatPreemptionError } from './fit-error.ts';
+import type { FilterFailure, NodeFilter, SchedulerProfile } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
-import { Search, type NodeAnswers } from './node-answers.ts';
-import { podInfo, type PodInfo } from './pod-info.ts';
+import { NodeSearchState, type NodeResultCache } from './node-answers.ts';
+import { buildPodInfo, type PodInfo } from './pod-info.ts';
 import { profileOf } from './profiles.ts';
-import { Snapshot } from './snapshot.ts';
-import type { Storage } from './volume-needs.ts';
+import { SchedulerSnapshot } from './snapshot.ts';
+import type { SchedulerStorageView } from './volume-needs.ts';
 
-export type Placement = { node: string; message?: undefined } | { node?: undefined; message: string };
+export type PodPlacementResult = { node: string; message?: undefined } | { node?: undefined; message: string };
 
-export type Outcome = { node: NodeInfo; unfit?: undefined } | { node?: undefined; unfit: Unfit };
+export type NodeSearchResult = { node: NodeInfo; unfit?: undefined } | { node?: undefined; unfit: FitDiagnosis };
 
 /**
  * In clusters with fewer nodes than this, all nodes are checked. In larger ones the search ends when enough nodes fit,
@@ -27,7 +27,7 @@ const FITTING_NODES_MIN = 100;
  * Returns the number of feasible nodes after which the search ends. `percentage` is Kubernetes'
  * `percentageOfNodesToScore`; with 0 it shrinks as the cluster grows.
  */
-export function fittingNodesWanted(nodes: number, percentage = 0): number {
+export function feasibleNodesToFind(nodes: number, percentage = 0): number {
   if (nodes < FITTING_NODES_MIN || percentage >= 100) return nodes;
   const wanted = percentage === 0 ? Math.max(5, 50 - Math.floor(nodes / 125)) : percentage;
   return Math.max(FITTING_NODES_MIN, Math.floor((nodes * wanted) / 100));
@@ -37,21 +37,30 @@ export function fittingNodesWanted(nodes: number, percentage = 0): number {
  * Chooses one of the given nodes for a Pod, using a temporary snapshot. The scheduler itself keeps a long-lived
  * snapshot.
  */
-export function place(pod: Pod, nodes: readonly NodeInfo[], storage?: Storage): Placement {
+export function choosePodNode(
+  pod: Pod,
+  nodes: readonly NodeInfo[],
+  storage?: SchedulerStorageView,
+): PodPlacementResult {
   const profile = profileOf(undefined);
   if (profile === undefined) throw new Error('there is no default profile');
-  const snapshot = Snapshot.of(nodes, storage === undefined ? {} : { storage });
-  const { node, unfit } = findNode(podInfo(pod), snapshot, profile);
+  const snapshot = SchedulerSnapshot.of(nodes, storage === undefined ? {} : { storage });
+  const { node, unfit } = findBestNode(buildPodInfo(pod), snapshot, profile);
   if (node !== undefined) return { node: node.name };
-  return { message: unfit.nodes === 0 ? fitError(unfit) : fitError(unfit, preemptionError(unfit)) };
+  return { message: unfit.nodes === 0 ? formatFitError(unfit) : formatFitError(unfit, formatPreemptionError(unfit)) };
 }
 
-export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, search = new Search()): Outcome {
-  const checks = prepare(pod, snapshot, profile, search);
+export function findBestNode(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  profile: SchedulerProfile,
+  search = new NodeSearchState(),
+): NodeSearchResult {
+  const checks = prepareFilters(pod, snapshot, profile, search);
   const { nodes } = snapshot;
   const { obstacle, only, answers, by } = checks;
-  const refused = new Map<NodeInfo, Refusal>();
-  const unfit = (refusals: Unfit['refusals']): Unfit => ({
+  const refused = new Map<NodeInfo, FilterFailure>();
+  const unfit = (refusals: FitDiagnosis['refusals']): FitDiagnosis => ({
     nodes: nodes.length,
     refusals,
     by,
@@ -64,12 +73,12 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
   const expected = snapshot.node(pod.pod.status?.nominatedNodeName ?? forVolumes ?? '');
   if (expected !== undefined && (only === undefined || only.includes(expected.name))) {
     // Try the nominated node first: Pods were preempted there for this Pod, or the node was created for it.
-    const refusal = checks.refuse(expected) ?? refuseForNominated(expected, pod, snapshot, checks);
+    const refusal = checks.refuse(expected) ?? filterWithNominatedPods(expected, pod, snapshot, checks);
     if (refusal === undefined) return { node: expected };
   }
   const fits: NodeInfo[] = [];
-  const judge = (node: NodeInfo, refusal: Refusal | undefined): void => {
-    const last = refusal ?? refuseForNominated(node, pod, snapshot, checks);
+  const judge = (node: NodeInfo, refusal: FilterFailure | undefined): void => {
+    const last = refusal ?? filterWithNominatedPods(node, pod, snapshot, checks);
     if (last === undefined) fits.push(node);
     else refused.set(node, last);
   };
@@ -84,7 +93,7 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
     for (const node of nodes) if (!names.has(node.name)) refused.set(node, checks.refuse(node) ?? ELSEWHERE);
     return { unfit: unfit(counted(refused.values())) };
   }
-  const wanted = fittingNodesWanted(nodes.length, profile.percentageOfNodesToScore ?? search.percentageOfNodesToScore);
+  const wanted = feasibleNodesToFind(nodes.length, profile.percentageOfNodesToScore ?? search.percentageOfNodesToScore);
   const from = wanted < nodes.length ? search.next % nodes.length : 0;
   // Fast path: for most Pods, only the cached per-node filters apply.
   const isSimple = checks.isLocal && !snapshot.hasNominated;
@@ -106,28 +115,28 @@ export function findNode(pod: PodInfo, snapshot: Snapshot, profile: Profile, sea
   return { unfit: unfit(refusals) };
 }
 
-function counted(refusals: Iterable<Refusal>): Map<Refusal, number> {
-  const counts = new Map<Refusal, number>();
+function counted(refusals: Iterable<FilterFailure>): Map<FilterFailure, number> {
+  const counts = new Map<FilterFailure, number>();
   for (const refusal of refusals) counts.set(refusal, (counts.get(refusal) ?? 0) + 1);
   return counts;
 }
 
-const ELSEWHERE: Refusal = { reasons: ["node(s) didn't match Pod's node affinity/selector"], unresolvable: true };
+const ELSEWHERE: FilterFailure = { reasons: ["node(s) didn't match Pod's node affinity/selector"], unresolvable: true };
 
-export interface Checks {
+export interface PreparedFilters {
   readonly obstacle?: string;
   readonly only: readonly string[] | undefined;
   /** The plugins that have rejected a node so far. */
   readonly by: ReadonlySet<string>;
-  readonly answers: NodeAnswers;
+  readonly answers: NodeResultCache;
   /** True if a node's result for this Pod cannot be affected by changes on other nodes. */
   readonly isLocal: boolean;
   /** Runs the filters that depend on more than one node. `answers` has the results of the other filters. */
-  refuseBeyond(node: NodeInfo): Refusal | undefined;
+  refuseBeyond(node: NodeInfo): FilterFailure | undefined;
   /** Adds a plugin to `by`. */
   refusedBy(plugin: string): void;
   /** Runs all filters on a node. `isWhatIf` bypasses the cache, for a node that is temporarily modified. */
-  refuse(node: NodeInfo, isWhatIf?: boolean): Refusal | undefined;
+  refuse(node: NodeInfo, isWhatIf?: boolean): FilterFailure | undefined;
   /** Returns the plugin that gave the last rejection. */
   lastBy(): string | undefined;
 }
@@ -136,7 +145,12 @@ export interface Checks {
  * Prepares the filters for the Pod. The first filter that refuses a node gives the reason; those that depend on one node alone
  * come first.
  */
-export function prepare(pod: PodInfo, snapshot: Snapshot, profile: Profile, search = new Search()): Checks {
+export function prepareFilters(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  profile: SchedulerProfile,
+  search = new NodeSearchState(),
+): PreparedFilters {
   const by = new Set<string>();
   const answers = search.answersFor(pod, snapshot, profile);
   const wide: { name: string; rule: NodeFilter }[] = [];
@@ -164,7 +178,7 @@ export function prepare(pod: PodInfo, snapshot: Snapshot, profile: Profile, sear
     only ??= rule.only;
     if (rule.refuse !== undefined) wide.push({ name: plugin.name, rule });
   }
-  const refuseBeyond = (node: NodeInfo): Refusal | undefined => {
+  const refuseBeyond = (node: NodeInfo): FilterFailure | undefined => {
     for (const { name, rule } of wide) {
       const refusal = rule.refuse?.(node);
       if (refusal === undefined) continue;
@@ -188,12 +202,12 @@ export function prepare(pod: PodInfo, snapshot: Snapshot, profile: Profile, sear
 }
 
 /** Checks whether the Pod still fits once the node's nominated Pods of equal or higher priority are counted. */
-export function refuseForNominated(
+export function filterWithNominatedPods(
   node: NodeInfo,
   pod: PodInfo,
-  snapshot: Snapshot,
-  checks: Checks,
-): Refusal | undefined {
+  snapshot: SchedulerSnapshot,
+  checks: PreparedFilters,
+): FilterFailure | undefined {
   if (!snapshot.hasNominated) return undefined;
   // A nominated Pod that has been placed is already counted on its node.
   const expected = snapshot
@@ -210,7 +224,7 @@ export function refuseForNominated(
   }
 }
 
-export interface Ranked {
+export interface ScoredNode {
   readonly node: NodeInfo;
   readonly score: number;
   /** The weighted score of each plugin. */
@@ -219,12 +233,12 @@ export interface Ranked {
 
 interface Choice {
   pod: PodInfo;
-  snapshot: Snapshot;
-  profile: Profile;
+  snapshot: SchedulerSnapshot;
+  profile: SchedulerProfile;
   fits: readonly NodeInfo[];
 }
 
-function best(choice: Choice, { answers }: Checks): NodeInfo {
+function best(choice: Choice, { answers }: PreparedFilters): NodeInfo {
   const { fits } = choice;
   const [first] = fits;
   if (first === undefined) throw new Error('no node to choose from');
@@ -252,7 +266,12 @@ function best(choice: Choice, { answers }: Checks): NodeInfo {
 }
 
 /** Scores and sorts the feasible nodes, best first, for display. */
-export function rank(pod: PodInfo, snapshot: Snapshot, profile: Profile, fits: readonly NodeInfo[]): Ranked[] {
+export function rankFeasibleNodes(
+  pod: PodInfo,
+  snapshot: SchedulerSnapshot,
+  profile: SchedulerProfile,
+  fits: readonly NodeInfo[],
+): ScoredNode[] {
   const ranked = fits.map((node) => ({ node, score: 0, parts: {} as Record<string, number> }));
   eachScore({ pod, snapshot, profile, fits }, 'all', (name, scores, weight) => {
     for (const [index, one] of ranked.entries()) {

@@ -6,19 +6,25 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Policies } from '#src/base/ports/policies.ts';
-import type { ClusterWatch } from './cluster-watch.ts';
-import { decide, decideInSteps, type Deciding, type Decision, type PodGroup } from './decide.ts';
-import type { Profile } from './framework.ts';
-import { prepare, refuseForNominated } from './place.ts';
+import type { SchedulerClusterWatch } from './cluster-watch.ts';
+import {
+  schedulePodGroup,
+  schedulePodGroupInSteps,
+  type SchedulingContext,
+  type SchedulingDecision,
+  type SchedulingGroup,
+} from './decide.ts';
+import type { SchedulerProfile } from './framework.ts';
+import { filterWithNominatedPods, prepareFilters } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
-import type { AskedGroup } from './policy-engine.ts';
+import type { PolicyPodGroup } from './policy-engine.ts';
 import { PolicySlot, type PolicyStatus } from './policy-slot.ts';
-import { budgetsNow } from './preemption.ts';
+import { budgetsAfterEvictions } from './preemption.ts';
 import type { ResourceWeights } from './plugins/node-resources-fit.ts';
 import { profileOf, profilesWith, SAFETY } from './profiles.ts';
 
-export interface PlacedGroup extends PodGroup {
-  readonly profile: Profile;
+export interface ProfiledPodGroup extends SchedulingGroup {
+  readonly profile: SchedulerProfile;
 }
 
 export interface PolicyFiles {
@@ -42,24 +48,24 @@ export interface PolicyReport extends PolicyStatus {
 }
 
 /** Yields to the event loop if the time slice is used up; otherwise returns undefined. */
-export type Pause = () => Promise<void> | undefined;
+export type YieldIfDue = () => Promise<void> | undefined;
 
-export interface Placer {
+export interface PodPlacer {
   /** Returns a decision for each Pod of each group. Placed Pods are added to the snapshot. */
-  decide(groups: readonly PlacedGroup[], between: Pause): Promise<Decision[][]>;
+  decide(groups: readonly ProfiledPodGroup[], between: YieldIfDue): Promise<SchedulingDecision[][]>;
   /**
    * Returns the built-in profile for a scheduler name, which may be a policy's; undefined if the name belongs to
    * another scheduler.
    */
-  profileOf(schedulerName: string | undefined): Profile | undefined;
+  profileOf(schedulerName: string | undefined): SchedulerProfile | undefined;
   start(): void;
   stop(): void;
   report(): PolicyReport[];
 }
 
-export function createPlacer(setup: {
-  watch: ClusterWatch;
-  deciding: Omit<Deciding, 'budgets'>;
+export function createPodPlacer(setup: {
+  watch: SchedulerClusterWatch;
+  deciding: Omit<SchedulingContext, 'budgets'>;
   clock: Clock;
   log: Log;
   policies?: Policies | undefined;
@@ -67,7 +73,7 @@ export function createPlacer(setup: {
   settings?: SchedulerSettings | undefined;
   /** Called when the policy for this scheduler name has changed. */
   onPolicy: (schedulerName: string) => void;
-}): Placer {
+}): PodPlacer {
   const { watch, deciding, policies, files = {}, onPolicy } = setup;
   const { snapshot, storage } = watch;
   const profiles = profilesWith(setup.settings?.binPackingWeights);
@@ -81,7 +87,7 @@ export function createPlacer(setup: {
           storage,
           file,
           mode,
-          budgets: () => budgetsNow(watch.budgets(), deciding.going),
+          budgets: () => budgetsAfterEvictions(watch.budgets(), deciding.going),
           percentageOfNodesToScore: deciding.search.percentageOfNodesToScore,
           onDevices: watch.onDevices,
           ...(mode === 'live' ? { onReady: onPolicy } : {}),
@@ -91,11 +97,15 @@ export function createPlacer(setup: {
   const shadow = shadowSlot === undefined ? undefined : new Shadow(shadowSlot);
   const slots = [live, shadowSlot].filter((slot) => slot !== undefined);
 
-  const current = (): Deciding => ({ ...deciding, budgets: watch.budgets() });
+  const current = (): SchedulingContext => ({ ...deciding, budgets: watch.budgets() });
 
-  const byPolicy = async (groups: readonly PlacedGroup[], slot: PolicySlot, between: Pause): Promise<Decision[][]> => {
-    const answers = await slot.ask(groups.map(asked));
-    const decided: Decision[][] = [];
+  const byPolicy = async (
+    groups: readonly ProfiledPodGroup[],
+    slot: PolicySlot,
+    between: YieldIfDue,
+  ): Promise<SchedulingDecision[][]> => {
+    const answers = await slot.ask(groups.map(toPolicyGroup));
+    const decided: SchedulingDecision[][] = [];
     for (const [at, group] of groups.entries()) {
       await between();
       const answer = answers?.[at];
@@ -110,9 +120,9 @@ export function createPlacer(setup: {
     async decide(groups, between) {
       // Wait for the policy to load, so that it also decides a new leader's first Pods.
       if (live !== undefined) await live.settled();
-      const compare = shadow?.ask(groups.filter(({ profile }) => shadowSlot?.isFor(profile.name)).map(asked));
+      const compare = shadow?.ask(groups.filter(({ profile }) => shadowSlot?.isFor(profile.name)).map(toPolicyGroup));
       const policed = live === undefined ? [] : groups.filter(({ profile }) => live.isFor(profile.name));
-      const decided = new Map<PlacedGroup, Decision[]>();
+      const decided = new Map<ProfiledPodGroup, SchedulingDecision[]>();
       if (live !== undefined && policed.length > 0) {
         const decisions = await byPolicy(policed, live, between);
         for (const [index, group] of policed.entries()) decided.set(group, decisions[index] ?? []);
@@ -127,7 +137,7 @@ export function createPlacer(setup: {
         try {
           decided.set(
             group,
-            isAlone ? decide(group, group.profile, current()) : await byDefault(group, current(), between),
+            isAlone ? schedulePodGroup(group, group.profile, current()) : await byDefault(group, current(), between),
           );
         } catch (error) {
           decided.set(group, refuseAfterError(group, error, setup));
@@ -162,17 +172,21 @@ export function createPlacer(setup: {
  * in the next one.
  */
 function refuseAfterError(
-  { pods }: PlacedGroup,
+  { pods }: ProfiledPodGroup,
   error: unknown,
-  { watch, log }: { watch: ClusterWatch; log: Log },
-): Decision[] {
+  { watch, log }: { watch: SchedulerClusterWatch; log: Log },
+): SchedulingDecision[] {
   log.warn('a Pod could not be placed', { pod: pods[0]?.key ?? '', error: messageOf(error) });
   for (const { key } of pods) watch.restore(key);
   return pods.map(() => ({ refused: { message: `the scheduler failed on this Pod: ${messageOf(error)}`, by: [] } }));
 }
 
-async function byDefault(group: PlacedGroup, deciding: Deciding, between: Pause): Promise<Decision[]> {
-  const steps = decideInSteps(group, group.profile, deciding);
+async function byDefault(
+  group: ProfiledPodGroup,
+  deciding: SchedulingContext,
+  between: YieldIfDue,
+): Promise<SchedulingDecision[]> {
+  const steps = schedulePodGroupInSteps(group, group.profile, deciding);
   for (let step = steps.next(); ; step = steps.next()) {
     if (step.done === true) return step.value;
     const pause = between();
@@ -182,11 +196,11 @@ async function byDefault(group: PlacedGroup, deciding: Deciding, between: Pause)
 
 /** Adopts the decisions of a policy; undefined if they cannot all be carried out. */
 function adopt(
-  group: PlacedGroup,
-  decisions: readonly Decision[],
+  group: ProfiledPodGroup,
+  decisions: readonly SchedulingDecision[],
   slot: PolicySlot,
-  watch: ClusterWatch,
-): Decision[] | undefined {
+  watch: SchedulerClusterWatch,
+): SchedulingDecision[] | undefined {
   const { snapshot } = watch;
   const adopted: PodInfo[] = [];
   for (const [index, pod] of group.pods.entries()) {
@@ -206,7 +220,7 @@ function adopt(
   return [...decisions];
 }
 
-const asked = ({ pods, needed, name }: PodGroup) => ({
+const toPolicyGroup = ({ pods, needed, name }: SchedulingGroup) => ({
   pods: pods.map(({ pod }) => pod),
   needed,
   ...(name === undefined ? {} : { name }),
@@ -216,14 +230,18 @@ const asked = ({ pods, needed, name }: PodGroup) => ({
  * Returns the reason why a policy's decision cannot be carried out. A policy may prefer any node, except one whose
  * kubelet would reject the Pod.
  */
-function objectionTo(pod: PodInfo, { node: name, refused }: Decision, watch: ClusterWatch): string | undefined {
+function objectionTo(
+  pod: PodInfo,
+  { node: name, refused }: SchedulingDecision,
+  watch: SchedulerClusterWatch,
+): string | undefined {
   const { snapshot } = watch;
   if (name !== undefined) {
     const node = snapshot.node(name);
     if (node === undefined) return `there is no node '${name}'`;
-    const checks = prepare(pod, snapshot, SAFETY);
+    const checks = prepareFilters(pod, snapshot, SAFETY);
     const refusal =
-      checks.obstacle ?? (checks.refuse(node) ?? refuseForNominated(node, pod, snapshot, checks))?.reasons;
+      checks.obstacle ?? (checks.refuse(node) ?? filterWithNominatedPods(node, pod, snapshot, checks))?.reasons;
     return refusal === undefined ? undefined : `it cannot go to ${name}: ${[refusal].flat().join(', ')}`;
   }
   for (const key of refused?.victims ?? []) {
@@ -272,7 +290,7 @@ class Shadow {
    * Sends the groups to the shadow policy before the live decision is made, since both must see the same cluster. It
    * never rejects, and the live decision does not wait for it.
    */
-  ask(groups: readonly AskedGroup[]): (live: readonly (readonly Decision[])[]) => void {
+  ask(groups: readonly PolicyPodGroup[]): (live: readonly (readonly SchedulingDecision[])[]) => void {
     if (this.#isBusy) {
       this.#counts.skipped += 1;
       return () => undefined;
@@ -295,18 +313,18 @@ class Shadow {
     };
   }
 
-  #compare(pod: string, live: Decision | undefined, shadow: Decision | undefined): void {
+  #compare(pod: string, live: SchedulingDecision | undefined, shadow: SchedulingDecision | undefined): void {
     if (live === undefined || shadow === undefined) return;
     if (live.node === shadow.node) {
       this.#counts.same += 1;
       return;
     }
     this.#counts.different += 1;
-    this.#differences.push({ pod, live: wordsOf(live), shadow: wordsOf(shadow) });
+    this.#differences.push({ pod, live: describeDecision(live), shadow: describeDecision(shadow) });
     if (this.#differences.length > DIFFERENCES_MAX) this.#differences.shift();
   }
 }
 
-function wordsOf({ node, refused }: Decision): string {
+function describeDecision({ node, refused }: SchedulingDecision): string {
   return node ?? refused?.message ?? '';
 }

@@ -4,31 +4,31 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodGroup as PodGroupObject } from '#src/api/objects/policy.ts';
-import type { Plugin } from './framework.ts';
+import type { SchedulerPlugin } from './framework.ts';
 
 /** Holds Pods back until their group exists and has enough Pods. */
-export const gangScheduling: Plugin = {
+export const gangSchedulingPlugin: SchedulerPlugin = {
   name: 'GangScheduling',
-  mayHelp: ({ pod }, change) => change.type === 'podGroup' && change.key === groupKeyOf(pod),
+  mayHelp: ({ pod }, change) => change.type === 'podGroup' && change.key === podGroupKeyOf(pod),
 };
 
-export type Membership =
+export type PodGroupMembership =
   | { is: 'alone' }
   /** The group does not have enough Pods yet, or information about them is missing, so no decision is made. */
   | { is: 'held'; pending: readonly Pod[]; why: string }
   | { is: 'gang'; pending: readonly Pod[]; needed: number; name: string };
 
 /** Returns `namespace/name` of the Pod's PodGroup; undefined if it has none. */
-export function groupKeyOf({ metadata, spec }: Pod): string | undefined {
+export function podGroupKeyOf({ metadata, spec }: Pod): string | undefined {
   const name = spec?.schedulingGroup?.podGroupName;
   return name === undefined || name === '' ? undefined : `${metadata.namespace ?? ''}/${name}`;
 }
 
-export class PodGroups {
+export class PodGroupIndex {
   readonly #members = new Map<string, Set<string>>();
 
   changed(pod: Pod, key: string, isThere: boolean): void {
-    const group = groupKeyOf(pod);
+    const group = podGroupKeyOf(pod);
     if (group === undefined) return;
     const members = this.#members.get(group) ?? new Set();
     if (isThere) members.add(key);
@@ -46,8 +46,8 @@ export class PodGroups {
       isPending: (pod: Pod) => boolean;
       isPlaced: (key: string) => boolean;
     },
-  ): Membership {
-    const key = groupKeyOf(pod);
+  ): PodGroupMembership {
+    const key = podGroupKeyOf(pod);
     if (key === undefined) return { is: 'alone' };
     const group = look.group(key);
     const name = pod.spec?.schedulingGroup?.podGroupName ?? '';

@@ -7,21 +7,21 @@ import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { type Amounts, podRequests } from '#src/api/pod-requests.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
-import { type AffinityTerm, affinityTerm, type Labels, type Selectable } from './selection.ts';
+import { type AffinityTerm, compileAffinityTerm, type LabelValues, type SelectablePod } from './selection.ts';
 
-export interface WeightedTerm {
+export interface WeightedAffinityTerm {
   readonly term: AffinityTerm;
   /** The weight of the term; negative for anti-affinity. */
   readonly weight: number;
 }
 
-export interface PodInfo extends Selectable {
+export interface PodInfo extends SelectablePod {
   readonly pod: Pod;
   /** The Pod's `namespace/name`. */
   readonly key: string;
   readonly uid: string;
   readonly namespace: string;
-  readonly labels: Labels;
+  readonly labels: LabelValues;
   /** The uid of the Pod's controller. */
   readonly ownerUid: string | undefined;
   readonly priority: number;
@@ -41,23 +41,23 @@ export interface PodInfo extends Selectable {
   readonly devices: readonly { readonly name: string; readonly claim: string | undefined }[];
   readonly near: readonly AffinityTerm[];
   readonly apart: readonly AffinityTerm[];
-  readonly preferred: readonly WeightedTerm[];
+  readonly preferred: readonly WeightedAffinityTerm[];
 }
 
 const NONE: readonly never[] = [];
 
-export function podInfo(pod: Pod): PodInfo {
+export function buildPodInfo(pod: Pod): PodInfo {
   const { metadata, spec } = pod;
   const namespace = metadata.namespace ?? '';
   const requests = podRequests(pod);
   const scored = scoredRequests(spec, requests);
   const hostPorts = hostPortsOf(pod);
   const terms = (list: PodAffinityTerm[] | undefined): readonly AffinityTerm[] =>
-    list === undefined || list.length === 0 ? NONE : list.map((term) => affinityTerm(term, namespace));
+    list === undefined || list.length === 0 ? NONE : list.map((term) => compileAffinityTerm(term, namespace));
   const { podAffinity, podAntiAffinity } = spec?.affinity ?? {};
-  const weighted = (sign: 1 | -1, from: typeof podAffinity): WeightedTerm[] =>
+  const weighted = (sign: 1 | -1, from: typeof podAffinity): WeightedAffinityTerm[] =>
     (from?.preferredDuringSchedulingIgnoredDuringExecution ?? []).map(({ weight, podAffinityTerm }) => ({
-      term: affinityTerm(podAffinityTerm, namespace),
+      term: compileAffinityTerm(podAffinityTerm, namespace),
       weight: sign * weight,
     }));
   const wishes = podAffinity === undefined && podAntiAffinity === undefined;
@@ -92,7 +92,7 @@ const newest: { of: PodInfo | undefined; kind: string } = { of: undefined, kind:
  * Returns an equivalence key, which is equal for Pods with the same demands on a single node: resources, ports, labels
  * and taints.
  */
-export function kindOf(pod: PodInfo): string {
+export function podEquivalenceKey(pod: PodInfo): string {
   if (newest.of !== pod) {
     newest.kind = kindTextOf(pod);
     newest.of = pod;

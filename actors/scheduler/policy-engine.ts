@@ -16,13 +16,13 @@ import type {
 } from '#src/api/objects/storage.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { PolicyEngine } from '#src/base/ports/policies.ts';
-import { decide, type Decision } from './decide.ts';
-import { type DeviceLists, Devices } from './devices/devices.ts';
-import { Search } from './node-answers.ts';
-import { podInfo } from './pod-info.ts';
+import { schedulePodGroup, type SchedulingDecision } from './decide.ts';
+import { type DeviceLists, DeviceTracker } from './devices/devices.ts';
+import { NodeSearchState } from './node-answers.ts';
+import { buildPodInfo } from './pod-info.ts';
 import { compilePolicy } from './policy.ts';
-import type { Going } from './preemption.ts';
-import { Snapshot } from './snapshot.ts';
+import type { PreemptionVictim } from './preemption.ts';
+import { SchedulerSnapshot } from './snapshot.ts';
 import type { StorageLists } from './storage.ts';
 
 /** The changes of the cluster since the last request. An object that is `undefined` was deleted. */
@@ -34,25 +34,25 @@ export interface ClusterChanges {
   storage?: StorageLists & { devices: DeviceLists };
 }
 
-export interface AskedGroup {
+export interface PolicyPodGroup {
   pods: readonly Pod[];
   needed: number;
   name?: string;
 }
 
-export interface PolicyQuestion {
+export interface PolicyRequest {
   changes: ClusterChanges;
   budgets: readonly PodDisruptionBudget[];
   /** The scheduler's setting, for a policy that does not score all nodes. */
   percentageOfNodesToScore?: number;
   /** The nominated Pods, whose capacity on their nodes is reserved. */
   nominated?: readonly { pod: Pod; node: string }[];
-  groups: readonly AskedGroup[];
+  groups: readonly PolicyPodGroup[];
 }
 
 /** The response of a policy: for each group, a decision per Pod or the policy's error. */
-export interface PolicyAnswer {
-  groups: readonly ({ decisions: readonly Decision[] } | { error: string })[];
+export interface PolicyResponse {
+  groups: readonly ({ decisions: readonly SchedulingDecision[] } | { error: string })[];
 }
 
 export interface PolicyHello {
@@ -68,8 +68,8 @@ export function createEngine(exported: unknown): PolicyEngine {
     csiNodes: new Map<string, CSINode>(),
     attachments: new Map<string, VolumeAttachment[]>(),
   };
-  const devices = new Devices();
-  const snapshot = new Snapshot({
+  const devices = new DeviceTracker();
+  const snapshot = new SchedulerSnapshot({
     devices,
     storage: {
       claim: (namespace, name) => lists.claims.get(`${namespace}/${name}`),
@@ -82,7 +82,7 @@ export function createEngine(exported: unknown): PolicyEngine {
       attachments: (node) => lists.attachments.get(node) ?? [],
     },
   });
-  const search = new Search();
+  const search = new NodeSearchState();
 
   const follow = ({ nodes, pods, namespaces, storage }: ClusterChanges) => {
     for (const [name, labels] of namespaces) snapshot.setNamespace(name, labels);
@@ -104,16 +104,16 @@ export function createEngine(exported: unknown): PolicyEngine {
   };
 
   return {
-    answer(question): PolicyAnswer | PolicyHello {
+    answer(question): PolicyResponse | PolicyHello {
       if (question === undefined) return { schedulerName: profile.name } satisfies PolicyHello;
-      const { changes, budgets, nominated = [], groups, percentageOfNodesToScore = 0 } = question as PolicyQuestion;
+      const { changes, budgets, nominated = [], groups, percentageOfNodesToScore = 0 } = question as PolicyRequest;
       const asked = { percentageOfNodesToScore, ...profile };
       follow(changes);
-      for (const { pod, node } of nominated) snapshot.nominate(podInfo(pod), node);
-      const deciding = { snapshot, search, budgets, going: new Map<string, Going>() };
+      for (const { pod, node } of nominated) snapshot.nominate(buildPodInfo(pod), node);
+      const deciding = { snapshot, search, budgets, going: new Map<string, PreemptionVictim>() };
       const answers = groups.map(({ pods, ...group }) => {
         try {
-          return { decisions: decide({ ...group, pods: pods.map(podInfo) }, asked, deciding) };
+          return { decisions: schedulePodGroup({ ...group, pods: pods.map(buildPodInfo) }, asked, deciding) };
         } catch (error) {
           return { error: messageOf(error) };
         }

@@ -10,14 +10,14 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Policies, PolicyRun } from '#src/base/ports/policies.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import {
-  type AskedGroup,
   type ClusterChanges,
   createEngine,
-  type PolicyAnswer,
   type PolicyHello,
+  type PolicyPodGroup,
+  type PolicyResponse,
 } from './policy-engine.ts';
-import type { Snapshot, SnapshotFollower } from './snapshot.ts';
-import type { StorageCopies } from './storage.ts';
+import type { SchedulerSnapshot, SnapshotFollower } from './snapshot.ts';
+import type { StorageInformers } from './storage.ts';
 
 const POLICY_FAILS: ProblemKind = {
   part: 'scheduling-policy',
@@ -27,16 +27,16 @@ const POLICY_FAILS: ProblemKind = {
 };
 
 /** The deadline for a policy's response, after which the policy counts as hung. */
-export const POLICY_ANSWER_MS = 2_000;
+export const POLICY_RESPONSE_TIMEOUT_MS = 2_000;
 /** The deadline for loading a policy's file. */
-export const POLICY_LOAD_MS = 20_000;
+export const POLICY_LOAD_TIMEOUT_MS = 20_000;
 /**
  * The maximum number of nodes, and of Pods, sent to a policy in one message. Sending a large cluster at once would
  * block the event loop.
  */
-export const COPY_OBJECTS_A_SLICE = 500;
+export const POLICY_SYNC_OBJECTS_MAX = 500;
 /** The interval at which the policy's file is checked for changes. */
-export const POLICY_LOOK_MS = 2_000;
+export const POLICY_FILE_POLL_MS = 2_000;
 /**
  * The delay before a retry after a hang, a crash or a file that cannot be loaded. It doubles each time until the file changes.
  */
@@ -60,8 +60,8 @@ export interface PolicySlotSetup {
   policies: Policies;
   clock: Clock;
   log: Log;
-  snapshot: Snapshot;
-  storage: StorageCopies;
+  snapshot: SchedulerSnapshot;
+  storage: StorageInformers;
   /** Registers a handler for devices that were allocated or have changed. */
   onDevices?: (handler: () => void) => void;
   budgets: () => readonly PodDisruptionBudget[];
@@ -114,7 +114,7 @@ export class PolicySlot {
     this.#isStarted = true;
     this.#round += 1;
     this.#status = { ...this.#status, state: 'loading' };
-    this.#first = this.#within(POLICY_ANSWER_MS, this.#check(this.#round)).catch(() => undefined);
+    this.#first = this.#within(POLICY_RESPONSE_TIMEOUT_MS, this.#check(this.#round)).catch(() => undefined);
   }
 
   /** Resolves when the policy has loaded or failed to load, or when the response deadline has passed. */
@@ -138,7 +138,7 @@ export class PolicySlot {
     return this.#running?.schedulerName === schedulerName;
   }
 
-  async ask(groups: readonly AskedGroup[]): Promise<PolicyAnswer['groups'] | undefined> {
+  async ask(groups: readonly PolicyPodGroup[]): Promise<PolicyResponse['groups'] | undefined> {
     const running = this.#running;
     if (running === undefined) return undefined;
     try {
@@ -146,7 +146,7 @@ export class PolicySlot {
       const nominated = snapshot.nominations.map(({ pod: { pod }, node }) => ({ pod, node }));
       const changes = this.#changes(running);
       const question = { changes, budgets: budgets(), nominated, groups, percentageOfNodesToScore };
-      const answer = (await this.#within(POLICY_ANSWER_MS, running.run.ask(question))) as PolicyAnswer;
+      const answer = (await this.#within(POLICY_RESPONSE_TIMEOUT_MS, running.run.ask(question))) as PolicyResponse;
       for (const one of answer.groups) if ('error' in one) this.report(one.error);
       return answer.groups;
     } catch (error) {
@@ -166,9 +166,9 @@ export class PolicySlot {
   /** Sends the cluster's changes in chunks, until the rest is small enough to go with the next request. */
   async #catchUp(running: Running, round: number): Promise<void> {
     const { nodes, pods } = running.follower;
-    while (round === this.#round && Math.max(nodes.size, pods.size) > COPY_OBJECTS_A_SLICE) {
-      const question = { changes: this.#changes(running, COPY_OBJECTS_A_SLICE), budgets: [], groups: [] };
-      await this.#within(POLICY_ANSWER_MS, running.run.ask(question));
+    while (round === this.#round && Math.max(nodes.size, pods.size) > POLICY_SYNC_OBJECTS_MAX) {
+      const question = { changes: this.#changes(running, POLICY_SYNC_OBJECTS_MAX), budgets: [], groups: [] };
+      await this.#within(POLICY_RESPONSE_TIMEOUT_MS, running.run.ask(question));
     }
   }
 
@@ -206,7 +206,7 @@ export class PolicySlot {
     const running = this.#running;
     if (running !== undefined)
       await this.#catchUp(running, round).catch((error: unknown) => this.#fail(running, error));
-    if (round === this.#round) this.#look = clock.after(POLICY_LOOK_MS, () => void this.#check(round));
+    if (round === this.#round) this.#look = clock.after(POLICY_FILE_POLL_MS, () => void this.#check(round));
   }
 
   async #load(round: number): Promise<void> {
@@ -214,7 +214,7 @@ export class PolicySlot {
     const run = policies.open(file, { url: new URL('./policy-engine.ts', import.meta.url).href, createEngine });
     let follower: SnapshotFollower | undefined;
     try {
-      const { schedulerName } = (await this.#within(POLICY_LOAD_MS, run.ask(undefined))) as PolicyHello;
+      const { schedulerName } = (await this.#within(POLICY_LOAD_TIMEOUT_MS, run.ask(undefined))) as PolicyHello;
       follower = snapshot.follow();
       const next = { run, schedulerName, follower, hasStorage: true };
       await this.#catchUp(next, round);

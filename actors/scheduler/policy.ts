@@ -6,7 +6,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { shown } from '#src/base/shape.ts';
-import type { Plugin, Profile } from './framework.ts';
+import type { SchedulerPlugin, SchedulerProfile } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE, PROFILES } from './profiles.ts';
 
@@ -80,7 +80,7 @@ function wrong(where: string, value: unknown, want: string): Fault {
  * Validates a policy module's export and builds a profile from it.
  * @throws Fault POLICY_INVALID, naming the member, its value and the expected value.
  */
-export function compilePolicy(exported: unknown): Profile {
+export function compilePolicy(exported: unknown): SchedulerProfile {
   if (typeof exported !== 'object' || exported === null) throw wrong('default export', exported, 'an object');
   const given = exported as Record<string, unknown>;
   for (const member of Object.keys(given)) {
@@ -100,7 +100,7 @@ export function compilePolicy(exported: unknown): Profile {
       throw wrong(`without[${at}]`, one, `'*', 'scores' or one of ${[...builtIn].join(', ')}`);
     return one as string;
   });
-  const isKept = (plugin: Plugin, own: readonly { name: string }[]) =>
+  const isKept = (plugin: SchedulerPlugin, own: readonly { name: string }[]) =>
     !without.includes('*') && !without.includes(plugin.name) && !own.some((one) => one.name === plugin.name);
   const { choose } = given;
   if (choose !== undefined && typeof choose !== 'function') throw wrong('choose', choose, 'a function');
@@ -157,7 +157,7 @@ function thrown(where: string, name: string, error: unknown): Fault {
   );
 }
 
-function filterOf(value: unknown, where: string): Plugin {
+function filterOf(value: unknown, where: string): SchedulerPlugin {
   const rule = memberOf(value, where, 'refuse') as unknown as PolicyFilter;
   return {
     name: rule.name,
@@ -178,7 +178,7 @@ function filterOf(value: unknown, where: string): Plugin {
   };
 }
 
-function scoreOf(value: unknown, where: string): Profile['scores'][number] {
+function scoreOf(value: unknown, where: string): SchedulerProfile['scores'][number] {
   const rule = memberOf(value, where, 'score') as unknown as PolicyScore;
   const weight: unknown = rule.weight ?? 1;
   if (typeof weight !== 'number' || !(weight > 0 && weight <= WEIGHT_MAX))
@@ -207,7 +207,7 @@ function scoreOf(value: unknown, where: string): Profile['scores'][number] {
   };
 }
 
-function chosen(name: string, choose: NonNullable<SchedulingPolicy['choose']>): Profile['scores'][number] {
+function chosen(name: string, choose: NonNullable<SchedulingPolicy['choose']>): SchedulerProfile['scores'][number] {
   return {
     weight: 1,
     plugin: {

@@ -6,20 +6,20 @@
 import { selectsPod } from '#src/api/disruptions.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
-import type { Unfit } from './fit-error.ts';
-import type { Profile } from './framework.ts';
-import type { Candidate, Search } from './node-answers.ts';
+import type { FitDiagnosis } from './fit-error.ts';
+import type { SchedulerProfile } from './framework.ts';
+import type { NodeSearchState, PreemptionCandidate } from './node-answers.ts';
 import type { NodeInfo } from './node-info.ts';
-import { prepare, refuseForNominated, type Checks } from './place.ts';
+import { prepareFilters, filterWithNominatedPods, type PreparedFilters } from './place.ts';
 import type { PodInfo } from './pod-info.ts';
-import type { Snapshot } from './snapshot.ts';
+import type { SchedulerSnapshot } from './snapshot.ts';
 
 /** The number of nodes on which preemption is tried. In large clusters it is a tenth of the nodes, as in Kubernetes. */
 const CANDIDATES_MIN = 100;
 const CANDIDATES_PERCENT = 10;
 
 /** A Pod that was chosen as a preemption victim. */
-export interface Going {
+export interface PreemptionVictim {
   readonly info: PodInfo;
   /** The store revision at which the Pod was seen terminating; absent until then. */
   readonly revision?: number;
@@ -27,26 +27,30 @@ export interface Going {
 
 export interface PreemptionRequest {
   readonly pod: PodInfo;
-  readonly unfit: Unfit;
-  readonly snapshot: Snapshot;
-  readonly profile: Profile;
+  readonly unfit: FitDiagnosis;
+  readonly snapshot: SchedulerSnapshot;
+  readonly profile: SchedulerProfile;
   readonly budgets: readonly PodDisruptionBudget[];
-  readonly going: ReadonlyMap<string, Going>;
+  readonly going: ReadonlyMap<string, PreemptionVictim>;
   /**
    * The search state, which determines the first node to try, so that victims are not always taken from the same nodes.
    */
-  readonly search: Search;
+  readonly search: NodeSearchState;
 }
 
-export interface Preemption {
+export interface PreemptionResult {
   readonly node: NodeInfo;
   readonly victims: readonly PodInfo[];
 }
 
 /** The reason why this Pod may not preempt others; undefined if it may. */
-export function notEligible(pod: PodInfo, unfit: Unfit, snapshot: Snapshot): string | undefined {
+export function preemptionIneligibleReason(
+  pod: PodInfo,
+  unfit: FitDiagnosis,
+  snapshot: SchedulerSnapshot,
+): string | undefined {
   if (pod.pod.spec?.preemptionPolicy === 'Never') return 'not eligible due to preemptionPolicy=Never.';
-  const node = snapshot.node(roomUnderWay(pod, snapshot) ?? '');
+  const node = snapshot.node(nodeWithTerminatingVictims(pod, snapshot) ?? '');
   // Do not wait for a nominated node that can no longer run the Pod, whichever Pods terminate there.
   const isMakingRoom = node !== undefined && unfit.refusalOf(node)?.unresolvable !== true;
   return isMakingRoom ? 'not eligible due to a terminating pod on the nominated node.' : undefined;
@@ -56,34 +60,36 @@ export function notEligible(pod: PodInfo, unfit: Unfit, snapshot: Snapshot): str
  * Returns the nominated node if Pods preempted for this Pod are still terminating there. Pods that terminate for
  * another reason do not count, since they may take long and free too little.
  */
-export function roomUnderWay(pod: PodInfo, snapshot: Snapshot): string | undefined {
+export function nodeWithTerminatingVictims(pod: PodInfo, snapshot: SchedulerSnapshot): string | undefined {
   const nominated = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');
   const isMakingRoom = nominated?.pods.some((other) => other.priority < pod.priority && isPreempted(other)) === true;
   return isMakingRoom ? nominated?.name : undefined;
 }
 
 function isPreempted({ isEnding, pod }: PodInfo): boolean {
-  return isEnding && findCondition(pod.status?.conditions, 'DisruptionTarget')?.reason === PREEMPTED;
+  return (
+    isEnding && findCondition(pod.status?.conditions, 'DisruptionTarget')?.reason === PREEMPTION_BY_SCHEDULER_REASON
+  );
 }
 
-export function findVictims(request: PreemptionRequest): Preemption | undefined {
+export function findPreemptionVictims(request: PreemptionRequest): PreemptionResult | undefined {
   const { pod, unfit, snapshot, profile, search, budgets } = request;
   if (unfit.refusals.keys().every(({ unresolvable }) => unresolvable)) return undefined;
   const { nodes, slots } = snapshot;
-  const checks = prepare(pod, snapshot, profile, search);
+  const checks = prepareFilters(pod, snapshot, profile, search);
   const { answers } = checks;
   // A candidate found for an equivalent Pod stays valid until the node changes, unless budgets or other nodes affect
   // it.
   const allowances = allowancesOf(budgets, request.going);
   const remembers = checks.isLocal && budgets.length === 0 && checks.only === undefined;
   const most = Math.max(CANDIDATES_MIN, Math.floor((nodes.length * CANDIDATES_PERCENT) / 100));
-  let best: Candidate | undefined;
+  let best: PreemptionCandidate | undefined;
   let found = 0;
   let skipped = 0;
   for (let i = 0; i < nodes.length && found < most; i += 1) {
     const at = (search.next + i) % nodes.length;
     const slot = slots[at] as number;
-    let one: Candidate | undefined;
+    let one: PreemptionCandidate | undefined;
     if (remembers && answers.isTried(slot)) one = answers.candidateAt(slot);
     else {
       const node = nodes[at] as NodeInfo;
@@ -102,14 +108,14 @@ export function findVictims(request: PreemptionRequest): Preemption | undefined 
 
 function tryNode(
   node: NodeInfo,
-  checks: Checks,
+  checks: PreparedFilters,
   { pod, snapshot, going }: PreemptionRequest,
   allowances: Allowances,
-): Candidate | undefined {
+): PreemptionCandidate | undefined {
   const lower = node.pods.filter((other) => other.priority < pod.priority);
   if (lower.length === 0) return undefined;
   const { version } = node;
-  const fits = () => (checks.refuse(node, true) ?? refuseForNominated(node, pod, snapshot, checks)) === undefined;
+  const fits = () => (checks.refuse(node, true) ?? filterWithNominatedPods(node, pod, snapshot, checks)) === undefined;
   const out = new Set(lower);
   for (const other of lower) snapshot.withdraw(node, other);
   // A policy's rule may throw, and the removed Pods must be restored in that case too.
@@ -153,7 +159,10 @@ type Allowances = ReadonlyMap<PodDisruptionBudget, number>;
  * Computes the remaining evictions of each budget. Its status does not yet count the victims just chosen for other
  * Pods.
  */
-function allowancesOf(budgets: readonly PodDisruptionBudget[], going: ReadonlyMap<string, Going>): Allowances {
+function allowancesOf(
+  budgets: readonly PodDisruptionBudget[],
+  going: ReadonlyMap<string, PreemptionVictim>,
+): Allowances {
   const left = new Map(budgets.map((budget) => [budget, budget.status?.disruptionsAllowed ?? 0]));
   for (const { info, revision = Infinity } of going.values())
     for (const [budget, allowed] of left)
@@ -165,9 +174,9 @@ function allowancesOf(budgets: readonly PodDisruptionBudget[], going: ReadonlyMa
 /**
  * Returns the budgets with disruptionsAllowed reduced by the evictions in `going`, for callers that do not track those.
  */
-export function budgetsNow(
+export function budgetsAfterEvictions(
   budgets: readonly PodDisruptionBudget[],
-  going: ReadonlyMap<string, Going>,
+  going: ReadonlyMap<string, PreemptionVictim>,
 ): readonly PodDisruptionBudget[] {
   if (going.size === 0) return budgets;
   return [...allowancesOf(budgets, going)].map(([budget, disruptionsAllowed]) => ({
@@ -198,7 +207,7 @@ function splitByBudgets(pods: readonly PodInfo[], allowances: Allowances) {
   return { violating, others };
 }
 
-function candidate(node: NodeInfo, victims: readonly PodInfo[], violations: number): Candidate {
+function candidate(node: NodeInfo, victims: readonly PodInfo[], violations: number): PreemptionCandidate {
   let highest = -Infinity;
   let sum = 0;
   for (const { priority } of victims) {
@@ -213,7 +222,7 @@ function candidate(node: NodeInfo, victims: readonly PodInfo[], violations: numb
 }
 
 /** Compares the costs of two candidates. The result is negative if `a` costs less. */
-function compare(a: Candidate, b: Candidate): number {
+function compare(a: PreemptionCandidate, b: PreemptionCandidate): number {
   if (a.violations !== b.violations) return a.violations - b.violations;
   // A node on which no Pod has to be evicted comes first.
   if (a.victims.length === 0 || b.victims.length === 0) return a.victims.length - b.victims.length;
@@ -227,4 +236,4 @@ function compare(a: Candidate, b: Candidate): number {
 }
 
 /** The reason of the DisruptionTarget condition of a victim. */
-export const PREEMPTED = 'PreemptionByScheduler';
+export const PREEMPTION_BY_SCHEDULER_REASON = 'PreemptionByScheduler';

@@ -4,27 +4,27 @@
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Change, Plugin } from './framework.ts';
+import type { SchedulerPlugin, SchedulingEvent } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
 
 /** The bounds of the back-off of a Pod that found no node. */
-export const BACKOFF_MIN_MS = 1_000;
-export const BACKOFF_MAX_MS = 10_000;
+export const SCHEDULING_BACKOFF_MIN_MS = 1_000;
+export const SCHEDULING_BACKOFF_MAX_MS = 10_000;
 /** The time after which an unschedulable Pod is retried even without a change (Kubernetes: 5 minutes). */
 export const UNSCHEDULABLE_MAX_MS = 300_000;
 /** The maximum number of changes that are evaluated individually. More at once count as "anything may have changed". */
 const CHANGES_MAX = 64;
 
-export interface Waiter {
+export interface QueuedPod {
   readonly key: string;
   readonly priority: number;
   readonly attempts: number;
 }
 
-interface Parked extends Waiter {
+interface Parked extends QueuedPod {
   pod: PodInfo;
   /** The plugins that rejected the Pod. */
-  by: readonly Plugin[];
+  by: readonly SchedulerPlugin[];
   /** The end of the back-off, in monotonic time. Before it, no cluster change requeues the Pod. */
   notBeforeMs: number;
   /** True if a relevant change has happened or none is needed, so that only the back-off remains. */
@@ -36,13 +36,13 @@ export class SchedulingQueue {
   readonly #clock: Clock;
   readonly #onReady: () => void;
   /** The ready Pods by priority, in the order of their arrival. */
-  readonly #ready = new Map<number, Map<string, Waiter>>();
+  readonly #ready = new Map<number, Map<string, QueuedPod>>();
   readonly #parked = new Map<string, Parked>();
   /** The parked Pods that wait only for the end of their back-off, keyed by priority. */
   readonly #backingOff = new Map<number, Set<Parked>>();
-  #changes: Change[] = [];
+  #changes: SchedulingEvent[] = [];
   /** The changes since the last `take`, which a Pod that was being scheduled may have missed. */
-  #missed: Change[] = [];
+  #missed: SchedulingEvent[] = [];
   #isLooking = false;
 
   constructor(clock: Clock, onReady: () => void) {
@@ -64,7 +64,7 @@ export class SchedulingQueue {
 
   add(key: string, priority: number, attempts = 0): void {
     this.remove(key);
-    const waiters = this.#ready.get(priority) ?? new Map<string, Waiter>();
+    const waiters = this.#ready.get(priority) ?? new Map<string, QueuedPod>();
     this.#ready.set(priority, waiters.set(key, { key, priority, attempts }));
     this.#onReady();
   }
@@ -80,9 +80,9 @@ export class SchedulingQueue {
     }
   }
 
-  take(most: number): Waiter[] {
+  take(most: number): QueuedPod[] {
     this.#missed = [];
-    const taken: Waiter[] = [];
+    const taken: QueuedPod[] = [];
     for (const priority of [...this.#ready.keys()].toSorted((a, b) => b - a)) {
       const waiters = this.#ready.get(priority);
       for (const waiter of waiters?.values() ?? []) {
@@ -100,7 +100,7 @@ export class SchedulingQueue {
   }
 
   /** Parks a Pod that found no node. `by` are the plugins that rejected it. */
-  park(pod: PodInfo, attempts: number, by: readonly Plugin[]): void {
+  park(pod: PodInfo, attempts: number, by: readonly SchedulerPlugin[]): void {
     this.#wait(pod, attempts, by, false);
   }
 
@@ -117,7 +117,7 @@ export class SchedulingQueue {
   }
 
   /** Records a cluster change. All changes of one event-loop turn are evaluated together at its end. */
-  changed(change: Change): void {
+  changed(change: SchedulingEvent): void {
     this.#missed = withOneMore(this.#missed, change);
     if (this.#parked.size === 0) return;
     this.#changes = withOneMore(this.#changes, change);
@@ -149,11 +149,11 @@ export class SchedulingQueue {
     }
   }
 
-  #wait(pod: PodInfo, attempts: number, by: readonly Plugin[], isAgain: boolean): void {
+  #wait(pod: PodInfo, attempts: number, by: readonly SchedulerPlugin[], isAgain: boolean): void {
     const { key, priority } = pod;
     const isWanted = isAgain || this.#missed.some((change) => mayHelp({ pod, by }, change));
     this.remove(key);
-    const delayMs = backoffMs({ firstMs: BACKOFF_MIN_MS, maxMs: BACKOFF_MAX_MS }, attempts + 1);
+    const delayMs = backoffMs({ firstMs: SCHEDULING_BACKOFF_MIN_MS, maxMs: SCHEDULING_BACKOFF_MAX_MS }, attempts + 1);
     const notBeforeMs = this.#clock.monotonicMs() + delayMs;
     const parked: Parked = {
       key,
@@ -188,13 +188,13 @@ export class SchedulingQueue {
   }
 }
 
-function withOneMore(changes: Change[], change: Change): Change[] {
+function withOneMore(changes: SchedulingEvent[], change: SchedulingEvent): SchedulingEvent[] {
   if (changes.length >= CHANGES_MAX) return [{ type: 'anything' }];
   if (changes[0]?.type !== 'anything') changes.push(change);
   return changes;
 }
 
-function mayHelp({ pod, by }: Pick<Parked, 'pod' | 'by'>, change: Change): boolean {
+function mayHelp({ pod, by }: Pick<Parked, 'pod' | 'by'>, change: SchedulingEvent): boolean {
   if (change.type === 'anything' || by.length === 0) return true;
   return by.some((plugin) => plugin.mayHelp?.(pod, change) ?? true);
 }

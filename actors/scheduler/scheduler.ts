@@ -16,21 +16,31 @@ import { createCache, type Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
-import { createBinder } from './binder.ts';
-import { createClusterWatch, type ClusterWatch, type WatchHandlers } from './cluster-watch.ts';
+import { createPodBinder } from './binder.ts';
+import {
+  createSchedulerClusterWatch,
+  type SchedulerClusterWatch,
+  type SchedulerWatchHandlers,
+} from './cluster-watch.ts';
 import { createClaimWriter } from './devices/claim-writes.ts';
-import { Devices } from './devices/devices.ts';
-import { explainPod, type Explanation } from './explain.ts';
+import { DeviceTracker } from './devices/devices.ts';
+import { explainPodPlacement, type PlacementExplanation } from './explain.ts';
 import { exportSchedulerMetrics } from './metrics.ts';
-import { Search } from './node-answers.ts';
-import { createPass } from './pass.ts';
-import { createPlacer, type Placer, type PolicyFiles, type PolicyReport, type SchedulerSettings } from './placer.ts';
-import { podInfo } from './pod-info.ts';
-import type { Going } from './preemption.ts';
+import { NodeSearchState } from './node-answers.ts';
+import { createSchedulingPass } from './pass.ts';
+import {
+  createPodPlacer,
+  type PodPlacer,
+  type PolicyFiles,
+  type PolicyReport,
+  type SchedulerSettings,
+} from './placer.ts';
+import { buildPodInfo } from './pod-info.ts';
+import type { PreemptionVictim } from './preemption.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { SchedulingQueue } from './queue.ts';
-import type { Snapshot } from './snapshot.ts';
-import type { Storage } from './volume-needs.ts';
+import type { SchedulerSnapshot } from './snapshot.ts';
+import type { SchedulerStorageView } from './volume-needs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
@@ -41,10 +51,10 @@ const PASS_FAILED: ExpiringProblemKind = {
   needsLeader: true,
 };
 
-export { place, type Placement } from './place.ts';
+export { choosePodNode, type PodPlacementResult } from './place.ts';
 export type { PolicyFiles, PolicyReport, SchedulerSettings } from './placer.ts';
-export { nodeInfo, withPod, type NodeInfo } from './snapshot.ts';
-export { BACKOFF_MAX_MS, BACKOFF_MIN_MS, UNSCHEDULABLE_MAX_MS } from './queue.ts';
+export { buildNodeInfo, nodeInfoWithPod, type NodeInfo } from './snapshot.ts';
+export { SCHEDULING_BACKOFF_MAX_MS, SCHEDULING_BACKOFF_MIN_MS, UNSCHEDULABLE_MAX_MS } from './queue.ts';
 export { BINDINGS_PER_BATCH, NODE_CHECKS_PER_SLICE } from './pass.ts';
 
 /** The delay before a new leader starts scheduling, so that client writes that waited for the election go first. */
@@ -61,7 +71,7 @@ export interface SchedulerSetup {
   cache?: Cache;
   metrics?: Metrics | undefined;
   /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
-  wholeCopies?: Storage['wholeCopies'];
+  wholeCopies?: SchedulerStorageView['wholeCopies'];
   /** The loader for configured policies; absent if only the built-in plugins are used. */
   policies?: Policies | undefined;
   /** The files of the settings `scheduler.policy` and `scheduler.shadow`. */
@@ -82,7 +92,7 @@ export interface Scheduler {
   stop(): void;
   close(): void;
   /** Explains which node could take the Pod now and why others cannot. It works on every voter. */
-  explain(pod: { namespace: string; name: string }): Explanation | undefined;
+  explain(pod: { namespace: string; name: string }): PlacementExplanation | undefined;
   /**
    * Reports on the configured policies: whether they are active, their errors, and where the shadow policy decided
    * differently.
@@ -93,15 +103,15 @@ export interface Scheduler {
 /** Returns the watch handlers that add Pods to the queue and remove them as the cluster changes. */
 function queueFeed(setup: {
   queue: SchedulingQueue;
-  snapshot: () => Snapshot;
-  going: Map<string, Going>;
+  snapshot: () => SchedulerSnapshot;
+  going: Map<string, PreemptionVictim>;
   /** Returns true if this scheduler places the Pod now. */
   isWanted: (pod: Pod) => boolean;
-}): WatchHandlers {
+}): SchedulerWatchHandlers {
   const { queue, snapshot, going, isWanted } = setup;
   return {
     onWaiting(pod, isNews) {
-      const info = podInfo(pod);
+      const info = buildPodInfo(pod);
       const { nominatedNodeName } = pod.status ?? {};
       if (nominatedNodeName !== undefined) snapshot().nominate(info, nominatedNodeName);
       if (!isWanted(pod)) queue.remove(info.key);
@@ -129,7 +139,7 @@ function queueFeed(setup: {
 export function createScheduler(setup: SchedulerSetup): Scheduler {
   const { clock } = setup;
   const log = setup.log.scope('scheduler');
-  const binder = createBinder({ ...setup, log });
+  const binder = createPodBinder({ ...setup, log });
   let term = 0;
   let run = 0;
   let isBusy = false;
@@ -152,13 +162,13 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     });
   };
   const queue = new SchedulingQueue(clock, wake);
-  const going = new Map<string, Going>();
-  const watch: ClusterWatch = createClusterWatch(
+  const going = new Map<string, PreemptionVictim>();
+  const watch: SchedulerClusterWatch = createSchedulerClusterWatch(
     setup.cache ?? createCache(setup),
     queueFeed({ queue, snapshot: () => watch.snapshot, going, isWanted: (pod) => term !== 0 && isPending(pod) }),
     setup.wholeCopies,
   );
-  const deciding = { snapshot: watch.snapshot, search: new Search(setup.settings), going };
+  const deciding = { snapshot: watch.snapshot, search: new NodeSearchState(setup.settings), going };
   /**
    * Returns true if the Pod waits for this scheduler: it names one of its profiles, has no node and no scheduling
    * gates, and is not terminating.
@@ -173,7 +183,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     for (const pod of watch.pods())
       if (isPending(pod) && isMeant(pod)) queue.add(objectKey(pod), pod.spec?.priority ?? 0);
   };
-  const placer: Placer = createPlacer({
+  const placer: PodPlacer = createPodPlacer({
     watch,
     deciding,
     clock,
@@ -187,8 +197,8 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     },
   });
   const count = exportSchedulerMetrics(setup.metrics, { queue, policies: () => placer.report() });
-  const claims = createClaimWriter({ ...setup, log, devices: watch.snapshot.devices ?? new Devices() });
-  const pass = createPass({ watch, queue, binder, claims, placer, deciding, clock, log, isPending, count });
+  const claims = createClaimWriter({ ...setup, log, devices: watch.snapshot.devices ?? new DeviceTracker() });
+  const pass = createSchedulingPass({ watch, queue, binder, claims, placer, deciding, clock, log, isPending, count });
 
   const stop = () => {
     run += 1;
@@ -225,7 +235,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     policies: () => placer.report(),
     explain({ namespace, name }) {
       const pod = watch.pod(`${namespace}/${name}`);
-      const found = pod && explainPod(pod, watch.snapshot, placer.profileOf(pod.spec?.schedulerName));
+      const found = pod && explainPodPlacement(pod, watch.snapshot, placer.profileOf(pod.spec?.schedulerName));
       if (!found || !isPending(pod)) return found;
       const group = watch.membershipOf(pod, isPending);
       return group.is === 'held' ? { ...found, refused: [{ reason: group.why, nodes: [] }, ...found.refused] } : found;

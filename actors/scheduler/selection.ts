@@ -7,21 +7,21 @@ import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { labelSelectorMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
-export type Labels = Readonly<Record<string, string>>;
+export type LabelValues = Readonly<Record<string, string>>;
 
 /** The fields of a Pod that a selection reads. */
-export interface Selectable {
+export interface SelectablePod {
   readonly namespace: string;
-  readonly labels: Labels;
+  readonly labels: LabelValues;
   readonly isEnding: boolean;
 }
 
 /** The labels of a namespace; undefined if it is not known. */
-export type NamespaceLabels = (name: string) => Labels | undefined;
+export type NamespaceLabels = (name: string) => LabelValues | undefined;
 
 export interface PodSelection {
   readonly key: string;
-  selects(pod: Selectable, namespaces: NamespaceLabels): boolean;
+  selects(pod: SelectablePod, namespaces: NamespaceLabels): boolean;
 }
 
 export interface AffinityTerm extends PodSelection {
@@ -34,7 +34,7 @@ const compiled = new BoundedCache<string, AffinityTerm>({ bytesMax: 16 * MIB });
 const BYTES_PER_CHARACTER = 12;
 
 /** Compiles an affinity term. `namespace` is that of the term's Pod, which applies if the term names none. */
-export function affinityTerm(term: PodAffinityTerm, namespace: string): AffinityTerm {
+export function compileAffinityTerm(term: PodAffinityTerm, namespace: string): AffinityTerm {
   const { labelSelector, namespaceSelector, topologyKey } = term;
   const named = term.namespaces ?? [];
   const namespaces = named.length === 0 && namespaceSelector === undefined ? [namespace] : named;
@@ -55,7 +55,7 @@ export function affinityTerm(term: PodAffinityTerm, namespace: string): Affinity
 }
 
 /** Returns the selection for a spread constraint: the matching Pods of one namespace that are not terminating. */
-export function spreadSelection(selector: LabelSelector | undefined, namespace: string): PodSelection {
+export function compileSpreadSelection(selector: LabelSelector | undefined, namespace: string): PodSelection {
   const matcher = labelSelectorMatcher(selector);
   return {
     key: `spread ${namespace} ${JSON.stringify(selector)}`,

@@ -8,17 +8,17 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { Devices } from './devices/devices.ts';
-import { type Counted, countedKey, DomainCounts } from './domain-counts.ts';
-import { NodeBoard, NodeInfo } from './node-info.ts';
-import { podInfo, type PodInfo, podRequests } from './pod-info.ts';
-import type { Labels, NamespaceLabels } from './selection.ts';
-import { type HeldTerm, TermIndex } from './term-index.ts';
-import type { Storage } from './volume-needs.ts';
+import type { DeviceTracker } from './devices/devices.ts';
+import { domainCountKey, type DomainCountQuery, DomainCounts } from './domain-counts.ts';
+import { NodeInfo, NodeVersionTable } from './node-info.ts';
+import { buildPodInfo, type PodInfo, podRequests } from './pod-info.ts';
+import type { LabelValues, NamespaceLabels } from './selection.ts';
+import { AffinityTermIndex, type PlacedAffinityTerm } from './term-index.ts';
+import type { SchedulerStorageView } from './volume-needs.ts';
 
-export { nodeInfo, withPod, NodeInfo } from './node-info.ts';
+export { buildNodeInfo, nodeInfoWithPod, NodeInfo } from './node-info.ts';
 
-const NO_STORAGE: Storage = {
+const NO_STORAGE: SchedulerStorageView = {
   claim: () => undefined,
   volume: () => undefined,
   volumes: () => [],
@@ -42,36 +42,36 @@ interface Placed {
   node: string;
 }
 
-export class Snapshot {
-  readonly storage: Storage;
+export class SchedulerSnapshot {
+  readonly storage: SchedulerStorageView;
   /** The device tracker; absent if this snapshot allocates no devices. */
-  readonly devices: Devices | undefined;
+  readonly devices: DeviceTracker | undefined;
   readonly followers = new Set<SnapshotFollower>();
-  readonly board = new NodeBoard();
+  readonly board = new NodeVersionTable();
   readonly #nodes = new Map<string, NodeInfo>();
   /** The placed Pods by key, including those whose node is not known (yet). */
   readonly #pods = new Map<string, Placed>();
   readonly #homeless = new Map<string, Set<string>>();
-  readonly #repelling = new TermIndex();
-  readonly #preferring = new TermIndex();
+  readonly #repelling = new AffinityTermIndex();
+  readonly #preferring = new AffinityTermIndex();
   readonly #counts = new KeptCounts();
   readonly #siblings = new Siblings();
   readonly #claims = new Map<string, number>();
   readonly #images = new Map<string, number>();
-  readonly #namespaces = new Map<string, Labels>();
+  readonly #namespaces = new Map<string, LabelValues>();
   readonly #nominated = new Map<string, Map<string, PodInfo>>();
   readonly #freeSlots: number[] = [];
   #order: Order | undefined;
   #hasBlemishes: boolean | undefined;
   #zones: number | undefined;
 
-  constructor({ storage = NO_STORAGE, devices }: { storage?: Storage; devices?: Devices } = {}) {
+  constructor({ storage = NO_STORAGE, devices }: { storage?: SchedulerStorageView; devices?: DeviceTracker } = {}) {
     this.storage = storage;
     this.devices = devices;
   }
 
-  static of(nodes: readonly NodeInfo[], options: { storage?: Storage } = {}): Snapshot {
-    const snapshot = new Snapshot(options);
+  static of(nodes: readonly NodeInfo[], options: { storage?: SchedulerStorageView } = {}): SchedulerSnapshot {
+    const snapshot = new SchedulerSnapshot(options);
     for (const { node, name, pods } of nodes) {
       snapshot.setNode(node);
       for (const pod of pods) snapshot.place(pod, name);
@@ -158,7 +158,7 @@ export class Snapshot {
       (there.info as { pod: Pod }).pod = pod;
       return there.info;
     }
-    const info = podInfo(pod);
+    const info = buildPodInfo(pod);
     this.place(info, node);
     return info;
   }
@@ -223,7 +223,7 @@ export class Snapshot {
     return this.#pods.get(podKey)?.node;
   }
 
-  setNamespace(name: string, labels: Labels | undefined): void {
+  setNamespace(name: string, labels: LabelValues | undefined): void {
     const before = this.#namespaces.get(name);
     for (const { namespaces } of this.followers) namespaces.add(name);
     if (labels === undefined) this.#namespaces.delete(name);
@@ -235,7 +235,7 @@ export class Snapshot {
   readonly namespaceLabels: NamespaceLabels = (name) => this.#namespaces.get(name);
 
   /** Returns the counts of a selection by domain. They are live, so read them when a node is evaluated, not earlier. */
-  counts(counted: Counted): DomainCounts {
+  counts(counted: DomainCountQuery): DomainCounts {
     return this.#counts.get(counted, this.#nodes.values(), this.namespaceLabels);
   }
 
@@ -251,12 +251,12 @@ export class Snapshot {
   }
 
   /** Returns the required anti-affinity terms of placed Pods that select this Pod. */
-  repelling(pod: PodInfo): HeldTerm[] {
+  repelling(pod: PodInfo): PlacedAffinityTerm[] {
     return this.#repelling.about(pod, this.namespaceLabels);
   }
 
   /** The preferred affinity and anti-affinity terms of placed Pods that select this Pod; required affinity has weight 1. */
-  preferring(pod: PodInfo): HeldTerm[] {
+  preferring(pod: PodInfo): PlacedAffinityTerm[] {
     return this.#preferring.about(pod, this.namespaceLabels);
   }
 
@@ -436,8 +436,8 @@ const DOMAIN_BYTES = 64;
 class KeptCounts {
   readonly #kept = new BoundedCache<string, DomainCounts>({ bytesMax: 256 * MIB, entriesMax: COUNTS_MAX });
 
-  get(counted: Counted, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels): DomainCounts {
-    const key = countedKey(counted);
+  get(counted: DomainCountQuery, nodes: Iterable<NodeInfo>, namespaces: NamespaceLabels): DomainCounts {
+    const key = domainCountKey(counted);
     const known = this.#kept.get(key);
     if (known !== undefined) return known;
     const counts = new DomainCounts(counted, nodes, namespaces);

@@ -21,7 +21,7 @@ import { isBound, REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import type { Storage } from './volume-needs.ts';
+import type { SchedulerStorageView } from './volume-needs.ts';
 
 const NODE = 'node';
 
@@ -33,7 +33,7 @@ export interface StorageLists {
   attachments: readonly VolumeAttachment[];
 }
 
-export interface StorageCopies extends Storage {
+export interface StorageInformers extends SchedulerStorageView {
   /** All storage objects, for callers that keep a copy elsewhere. */
   lists(): StorageLists;
   /** Builds the writes that set the selected node on the claims that do not have it yet. */
@@ -50,7 +50,10 @@ export interface StorageCopies extends Storage {
   stop(): void;
 }
 
-export function createStorage(cache: Cache, wholeCopies?: Storage['wholeCopies']): StorageCopies {
+export function createStorageInformers(
+  cache: Cache,
+  wholeCopies?: SchedulerStorageView['wholeCopies'],
+): StorageInformers {
   const claims = cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
   const volumes = cache.whole<PersistentVolume>(PERSISTENT_VOLUMES);
   const classes = cache.whole<StorageClass>(STORAGE_CLASSES);

@@ -7,10 +7,10 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /** The retry interval while the outcome of a write is unknown. */
-export const DOUBT_MS = 1_000;
+export const UNKNOWN_WRITE_RETRY_MS = 1_000;
 
 /** The leadership term under which a batch is written. */
-export interface Errand {
+export interface LeaderWriteContext {
   readonly term: number;
   /** Returns true while this node is still the leader in this term. */
   readonly isCurrent: () => boolean;
@@ -23,9 +23,9 @@ export interface Errand {
  * has ended or `mostMs` has passed. `onDoubt` is called once, with the error that made the first attempt's outcome
  * unknown.
  */
-export async function writeSurely<T>(
+export async function writeUntilOutcomeKnown<T>(
   write: (isInDoubt: boolean) => Promise<T>,
-  { isCurrent, doubted }: Errand,
+  { isCurrent, doubted }: LeaderWriteContext,
   { clock, onDoubt, mostMs = Infinity }: { clock: Clock; onDoubt: (error: unknown) => void; mostMs?: number },
 ): Promise<T> {
   const untilMs = clock.monotonicMs() + mostMs;
@@ -39,7 +39,7 @@ export async function writeSurely<T>(
         onDoubt(error);
         doubted();
       }
-      await pause(clock, DOUBT_MS);
+      await pause(clock, UNKNOWN_WRITE_RETRY_MS);
     }
   }
 }

@@ -6,18 +6,18 @@ import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
 import type { AffinityTerm, NamespaceLabels } from './selection.ts';
 
-export interface HeldTerm {
+export interface PlacedAffinityTerm {
   readonly term: AffinityTerm;
   readonly weight: number;
   /** The number of Pods with this term in each domain. */
   readonly holders: ReadonlyMap<string, number>;
 }
 
-interface Entry extends HeldTerm {
+interface Entry extends PlacedAffinityTerm {
   holders: Map<string, number>;
 }
 
-export class TermIndex {
+export class AffinityTermIndex {
   readonly #entries = new Map<string, Entry>();
 
   changed(node: NodeInfo, term: AffinityTerm, weight: number, by: 1 | -1): void {
@@ -38,8 +38,8 @@ export class TermIndex {
    * Returns the terms that select the Pod. Unused terms are dropped only here, because the end of a trial may restore
    * them.
    */
-  about(pod: PodInfo, namespaces: NamespaceLabels): HeldTerm[] {
-    const found: HeldTerm[] = [];
+  about(pod: PodInfo, namespaces: NamespaceLabels): PlacedAffinityTerm[] {
+    const found: PlacedAffinityTerm[] = [];
     for (const [key, entry] of this.#entries) {
       if (entry.holders.size === 0) this.#entries.delete(key);
       else if (entry.term.selects(pod, namespaces)) found.push(entry);

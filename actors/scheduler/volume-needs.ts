@@ -24,7 +24,7 @@ import {
   waitsForPod,
 } from '#src/api/volume-binding.ts';
 
-export interface Storage {
+export interface SchedulerStorageView {
   claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
   volume(name: string): PersistentVolume | undefined;
   volumes(): readonly PersistentVolume[];
@@ -41,7 +41,7 @@ export interface Storage {
   hadNoRoom?(claim: PersistentVolumeClaim, node: string): boolean;
 }
 
-export interface VolumeNeeds {
+export interface PodVolumeConstraints {
   /** The reason why no node is suitable for now. */
   readonly obstacle?: string;
   /** Returns the reason why this node is unsuitable; undefined if it is suitable. */
@@ -52,12 +52,12 @@ export interface VolumeNeeds {
   readonly exclusive: readonly string[];
 }
 
-const NONE: VolumeNeeds = { refuse: () => undefined, undecided: [], exclusive: [] };
+const NONE: PodVolumeConstraints = { refuse: () => undefined, undecided: [], exclusive: [] };
 
-export function volumeNeeds(pod: Pod, storage: Storage): VolumeNeeds {
+export function computeVolumeConstraints(pod: Pod, storage: SchedulerStorageView): PodVolumeConstraints {
   const names = claimsOf(pod);
   if (names.length === 0) return NONE;
-  const obstacle = (text: string): VolumeNeeds => ({ ...NONE, obstacle: text });
+  const obstacle = (text: string): PodVolumeConstraints => ({ ...NONE, obstacle: text });
   const bound: PersistentVolume[] = [];
   const undecided: PersistentVolumeClaim[] = [];
   const exclusive: string[] = [];
@@ -100,7 +100,12 @@ export function volumeNeeds(pod: Pod, storage: Storage): VolumeNeeds {
   };
 }
 
-function couldBeOn(node: Node, claim: PersistentVolumeClaim, taken: Set<PersistentVolume>, storage: Storage): boolean {
+function couldBeOn(
+  node: Node,
+  claim: PersistentVolumeClaim,
+  taken: Set<PersistentVolume>,
+  storage: SchedulerStorageView,
+): boolean {
   const volumes = storage.volumes();
   const kept = volumes.find((one) => isKeptFor(one, claim));
   if (kept !== undefined) return reaches(kept, node);

@@ -1,15 +1,15 @@
 /** Groups queued Pods for scheduling. Most Pods form a group of one; the members of a gang are scheduled together. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { ClusterWatch } from './cluster-watch.ts';
-import type { PlacedGroup, Placer } from './placer.ts';
-import { gangScheduling } from './pod-groups.ts';
-import { podInfo } from './pod-info.ts';
-import type { SchedulingQueue, Waiter } from './queue.ts';
+import type { SchedulerClusterWatch } from './cluster-watch.ts';
+import type { PodPlacer, ProfiledPodGroup } from './placer.ts';
+import { gangSchedulingPlugin } from './pod-groups.ts';
+import { buildPodInfo } from './pod-info.ts';
+import type { QueuedPod, SchedulingQueue } from './queue.ts';
 
 interface WaitingPods {
-  watch: ClusterWatch;
+  watch: SchedulerClusterWatch;
   queue: SchedulingQueue;
-  placer: Placer;
+  placer: PodPlacer;
   isPending: (pod: Pod) => boolean;
 }
 
@@ -17,8 +17,11 @@ interface WaitingPods {
  * Builds the groups for a batch of queued Pods. All members of a gang leave the queue with the first of them, and
  * members of an incomplete gang are parked.
  */
-export function groupsOf(waiters: readonly Waiter[], { watch, queue, placer, isPending }: WaitingPods): PlacedGroup[] {
-  const groups: PlacedGroup[] = [];
+export function groupQueuedPods(
+  waiters: readonly QueuedPod[],
+  { watch, queue, placer, isPending }: WaitingPods,
+): ProfiledPodGroup[] {
+  const groups: ProfiledPodGroup[] = [];
   const taken = new Set<string>();
   for (const { key, attempts } of waiters) {
     const pod = watch.pod(key);
@@ -27,14 +30,14 @@ export function groupsOf(waiters: readonly Waiter[], { watch, queue, placer, isP
     if (!isPending(pod) || watch.isAssumed(key)) continue;
     const membership = watch.membershipOf(pod, isPending);
     if (membership.is === 'alone') {
-      groups.push({ pods: [podInfo(pod)], needed: 1, profile });
+      groups.push({ pods: [buildPodInfo(pod)], needed: 1, profile });
       continue;
     }
-    const pods = membership.pending.map(podInfo);
+    const pods = membership.pending.map(buildPodInfo);
     for (const one of pods) {
       taken.add(one.key);
       queue.remove(one.key);
-      if (membership.is === 'held') queue.park(one, attempts, [gangScheduling]);
+      if (membership.is === 'held') queue.park(one, attempts, [gangSchedulingPlugin]);
     }
     if (membership.is === 'gang') groups.push({ pods, profile, needed: membership.needed, name: membership.name });
   }

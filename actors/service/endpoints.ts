@@ -6,8 +6,8 @@ import { controllerOf, deepEqual } from '#src/api/object.ts';
 import type { EndpointAddress, Endpoints, EndpointSlice, EndpointSubset, Service } from '#src/api/objects/service.ts';
 import { HEADLESS_LABEL } from '#src/api/well-known.ts';
 
-export const ADDRESSES_MAX = 1_000;
-export const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
+export const ENDPOINTS_ADDRESSES_MAX = 1_000;
+export const OVER_CAPACITY_ANNOTATION = 'endpoints.kubernetes.io/over-capacity';
 const MANAGED_BY = 'endpoints.kubernetes.io/managed-by';
 
 /**
@@ -20,7 +20,7 @@ export function planEndpoints(
   stored: Endpoints | undefined,
 ): Endpoints | undefined {
   const subsets: EndpointSubset[] = [];
-  let room = ADDRESSES_MAX;
+  let room = ENDPOINTS_ADDRESSES_MAX;
   let cut = false;
   const hasPorts = (service.spec?.ports ?? []).length > 0;
   for (const slice of slices) {
@@ -54,7 +54,7 @@ export function planEndpoints(
       })),
     });
   }
-  const { [OVER_CAPACITY]: _, ...annotations } = stored?.metadata.annotations ?? {};
+  const { [OVER_CAPACITY_ANNOTATION]: _, ...annotations } = stored?.metadata.annotations ?? {};
   const { name = '', namespace = '', uid = '', labels } = service.metadata;
   const wanted: Endpoints = {
     ...stored,
@@ -72,7 +72,7 @@ export function planEndpoints(
         ...(service.spec?.clusterIP === 'None' ? { [HEADLESS_LABEL]: '' } : {}),
       },
       ...(cut || Object.keys(annotations).length > 0
-        ? { annotations: { ...annotations, ...(cut ? { [OVER_CAPACITY]: 'truncated' } : {}) } }
+        ? { annotations: { ...annotations, ...(cut ? { [OVER_CAPACITY_ANNOTATION]: 'truncated' } : {}) } }
         : {}),
     },
     subsets: merged(subsets),

@@ -1,18 +1,18 @@
 /** Computes the observation from which a Service's machine (life.ts) decides. Pure. */
 import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import type { Observation } from '../plan.ts';
-import { planSlices, type ServiceInput, type SlicesPlan } from './plan.ts';
+import type { ActorObservation } from '../plan.ts';
+import { type EndpointSlicesPlan, planEndpointSlices, type ServiceInput } from './plan.ts';
 
 export interface ObservedService extends ServiceInput {
   /** The addresses of the built-in load balancer; read only for a Service that is being deleted. */
   pool?: () => readonly AddressRange[];
 }
 
-export interface ServiceFacts extends Observation {
+export interface ServiceObservation extends ActorObservation {
   readonly service: Service;
   /** The writes that bring the Service's EndpointSlices and Endpoints in line with its Pods. */
-  readonly changes: Omit<SlicesPlan, 'notes'>;
+  readonly changes: Omit<EndpointSlicesPlan, 'notes'>;
   /**
    * The number of ready endpoints in the Service's stored slices, whoever manages them. A Pod counts once for each IP
    * family.
@@ -26,9 +26,9 @@ export interface ServiceFacts extends Observation {
   readonly keepsPoolAddress: boolean;
 }
 
-export function serviceFacts(input: ObservedService): ServiceFacts {
+export function observeService(input: ObservedService): ServiceObservation {
   const { service, slices, pool = () => [] } = input;
-  const { notes = [], ...changes } = planSlices(input);
+  const { notes = [], ...changes } = planEndpointSlices(input);
   let ready = 0;
   let terminating = 0;
   for (const { endpoints } of slices) {

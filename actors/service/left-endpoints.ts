@@ -4,11 +4,11 @@
  */
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 
-export function deleteLeftEndpoints(context: ControllerContext): ControlLoop {
+export function deleteLeftoverEndpoints(context: ControllerContext): ControlLoop {
   const { services, endpoints } = context.informers;
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'left-endpoints',
     // Start with no keys: Endpoints without a Service may be waiting for one, so only an observed deletion counts.
     keys: () => [],

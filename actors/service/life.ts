@@ -3,12 +3,14 @@
  * assigned for all Services together (load-balancers.ts), since an address is free only if no Service has it.
  */
 import { setupLifecycle } from '../machine.ts';
-import type { ServiceFacts } from './facts.ts';
-import type { SlicesPlan } from './plan.ts';
+import type { ServiceObservation } from './facts.ts';
+import type { EndpointSlicesPlan } from './plan.ts';
 
-export type ServiceIntent = ({ readonly kind: 'writeSlices' } & SlicesPlan) | { readonly kind: 'releaseAddress' };
+export type ServiceIntent =
+  | ({ readonly kind: 'writeSlices' } & EndpointSlicesPlan)
+  | { readonly kind: 'releaseAddress' };
 
-export const serviceMachine = setupLifecycle<ServiceFacts, ServiceIntent>()({
+export const serviceMachine = setupLifecycle<ServiceObservation, ServiceIntent>()({
   id: 'service',
   intents: ['writeSlices', 'releaseAddress'],
   guards: {
@@ -53,6 +55,6 @@ export const serviceMachine = setupLifecycle<ServiceFacts, ServiceIntent>()({
   },
 });
 
-function isDeleted({ service }: ServiceFacts): boolean {
+function isDeleted({ service }: ServiceObservation): boolean {
   return service.metadata.deletionTimestamp !== undefined;
 }

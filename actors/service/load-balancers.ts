@@ -1,18 +1,18 @@
-/** Assigns addresses from the configured pool to Services of type LoadBalancer. `planBalancers` makes the decisions. */
+/** Assigns addresses from the configured pool to Services of type LoadBalancer. `planLoadBalancerAddresses` makes the decisions. */
 import { createExpectations } from '#actors/controllers/expectations.ts';
 import { type AddressRange, freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Service, ServiceStatus } from '#src/api/objects/service.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { SERVICES } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
 /** The single key of the loop. All Services are planned together, since an address is free only if none of them has it. */
 const ALL = 'all';
 
-export function giveAddresses(context: ControllerContext): ControlLoop {
+export function createLoadBalancerController(context: ControllerContext): ControlLoop {
   const { informers, client, config } = context;
   const recorder = context.recorder('service-controller');
   const subject = ({ metadata }: Service) => ({ apiVersion: 'v1', kind: 'Service', metadata });
@@ -25,7 +25,7 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
     // The watch event of the pending write will wake this loop again.
     if (!written.caughtUp()) return;
     const pool = config.balancerAddresses.flatMap((text) => parseAddressRange(text) ?? []);
-    const { writes, unserved } = planBalancers(informers.services.list(), pool);
+    const { writes, unserved } = planLoadBalancerAddresses(informers.services.list(), pool);
     for (const { service, status, address } of writes) {
       try {
         const changed = { ...service, status };
@@ -45,7 +45,7 @@ export function giveAddresses(context: ControllerContext): ControlLoop {
     reported = next;
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'load-balancers',
     // Without an address pool this loop does nothing, and the user installs a load balancer.
     keys: () => (config.balancerAddresses.length === 0 ? [] : [ALL]),
@@ -82,7 +82,7 @@ const byAge = (a: Service, b: Service): number => {
  * Assigns an address of the pool to each Service of type LoadBalancer. Pure. A Service with a `loadBalancerClass` belongs to
  * another load balancer, and so do addresses outside of the pool.
  */
-export function planBalancers(services: readonly Service[], pool: readonly AddressRange[]): BalancerPlan {
+export function planLoadBalancerAddresses(services: readonly Service[], pool: readonly AddressRange[]): BalancerPlan {
   const plan: BalancerPlan = { writes: [], unserved: [] };
   const taken = new Set<string>();
   const waiting: Service[] = [];

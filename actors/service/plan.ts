@@ -4,10 +4,10 @@
  */
 import { labelMapMatcher } from '#src/api/selectors.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import type { Note } from '../plan.ts';
+import type { PlannedEvent } from '../plan.ts';
 import { planEndpoints } from './endpoints.ts';
-import { laggingTriggerTime, triggerTimeOf, withTriggerTime } from './trigger-time.ts';
-import { wantsZoneHints, zoneHints } from './zone-hints.ts';
+import { endpointsTriggerTime, laggingTriggerTime, withTriggerTime } from './trigger-time.ts';
+import { computeZoneHints, wantsZoneHints } from './zone-hints.ts';
 import { controllerOf, controllerReference, deepEqual, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded, isEnding, isReady } from '#src/api/pod-state.ts';
@@ -24,17 +24,17 @@ import { isIpv4, isIpv6 } from '#src/api/names.ts';
 
 /** The maximum number of endpoints per slice, which keeps the write for one Pod's change small. */
 export const ENDPOINTS_PER_SLICE = 100;
-export const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
-export const MANAGER = 'endpointslice-controller.k8s.io';
+export const SLICE_MANAGED_BY_LABEL = 'endpointslice.kubernetes.io/managed-by';
+export const ENDPOINT_SLICE_MANAGER = 'endpointslice-controller.k8s.io';
 
-export interface SlicesPlan {
+export interface EndpointSlicesPlan {
   readonly create: readonly EndpointSlice[];
   /** The slices to update, as complete objects with the resourceVersion from which they were computed. */
   readonly update: readonly EndpointSlice[];
   readonly remove: readonly EndpointSlice[];
   /** The legacy Endpoints object to create or, if it has a resourceVersion, to update. */
   readonly endpoints: Endpoints | undefined;
-  readonly notes?: readonly Note[];
+  readonly notes?: readonly PlannedEvent[];
 }
 
 export interface ServiceInput {
@@ -50,7 +50,7 @@ export interface ServiceInput {
   nodes?: readonly Node[];
 }
 
-export function planSlices(input: ServiceInput): SlicesPlan {
+export function planEndpointSlices(input: ServiceInput): EndpointSlicesPlan {
   const plan = planWanted(input);
   const { deletionTimestamp, uid } = input.service.metadata;
   if (deletionTimestamp === undefined) return plan;
@@ -64,10 +64,10 @@ export function planSlices(input: ServiceInput): SlicesPlan {
   return { create: [], update: plan.update.filter(isUpdate), remove: plan.remove.filter(isOwn), endpoints };
 }
 
-function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: ServiceInput): SlicesPlan {
-  const owned = slices.filter((slice) => slice.metadata.labels?.[MANAGED_BY] === MANAGER);
+function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: ServiceInput): EndpointSlicesPlan {
+  const owned = slices.filter((slice) => slice.metadata.labels?.[SLICE_MANAGED_BY_LABEL] === ENDPOINT_SLICE_MANAGER);
   const existing = owned.filter((slice) => slice.metadata.deletionTimestamp === undefined);
-  if (!hasEndpoints(service)) return { ...NOTHING, remove: existing };
+  if (!hasManagedEndpoints(service)) return { ...NOTHING, remove: existing };
 
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
@@ -94,7 +94,7 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
   const older = planEndpoints(service, first, endpoints);
   const written = [...create, ...update];
   const areSlicesDone = written.length === 0 && remove.length === 0;
-  const time = written.length === 0 ? undefined : triggerTimeOf(service, existing.filter(isOwn), written, pods);
+  const time = written.length === 0 ? undefined : endpointsTriggerTime(service, existing.filter(isOwn), written, pods);
   return {
     create: create.map((slice) => withTriggerTime(slice, time)),
     update: update.map((slice) => withTriggerTime(slice, time)),
@@ -105,11 +105,11 @@ function planWanted({ service, pods, slices, endpoints, zoneOf, nodes = [] }: Se
 }
 
 /** Replaces the zone hints of one family's endpoints, and returns an Event that reports whether hints are in use. */
-function addZoneHints(groups: ReadonlyMap<string, Group>, family: Family, nodes: readonly Node[]): Note {
+function addZoneHints(groups: ReadonlyMap<string, Group>, family: Family, nodes: readonly Node[]): PlannedEvent {
   const all = [...groups.values()].flatMap(({ addressType, endpoints }) => (addressType === family ? endpoints : []));
   for (const endpoint of all) delete endpoint.hints;
   // Sort the endpoints, so that the same endpoints always get the same hints.
-  const hints = zoneHints(
+  const hints = computeZoneHints(
     all.toSorted((a, b) => (endpointKey(a) < endpointKey(b) ? -1 : 1)),
     nodes,
   );
@@ -120,13 +120,13 @@ function addZoneHints(groups: ReadonlyMap<string, Group>, family: Family, nodes:
   return { type: 'Normal', reason: 'TopologyAwareHintsEnabled', message };
 }
 
-const NOTHING: SlicesPlan = { create: [], update: [], remove: [], endpoints: undefined };
+const NOTHING: EndpointSlicesPlan = { create: [], update: [], remove: [], endpoints: undefined };
 
 /**
  * Returns true if this controller manages the Service's endpoints. A Service without a selector has user-managed
  * endpoints, and one of type ExternalName has none.
  */
-export function hasEndpoints(service: Service): boolean {
+export function hasManagedEndpoints(service: Service): boolean {
   return service.spec?.type !== 'ExternalName' && Object.keys(service.spec?.selector ?? {}).length > 0;
 }
 
@@ -322,17 +322,17 @@ function labelsOf(service: Service): Record<string, string> {
     ...service.metadata.labels,
     ...(service.spec?.clusterIP === 'None' ? { [HEADLESS_LABEL]: '' } : {}),
     [SERVICE_NAME_LABEL]: service.metadata.name ?? '',
-    [MANAGED_BY]: MANAGER,
+    [SLICE_MANAGED_BY_LABEL]: ENDPOINT_SLICE_MANAGER,
   };
 }
 
 function sliceOf(service: Service, { addressType, ports }: Group, endpoints: Endpoint[]): EndpointSlice {
   const owner = { ...service, apiVersion: 'v1', kind: 'Service' };
-  return newSlice(owner, { labels: labelsOf(service) }, { addressType, endpoints, ports });
+  return buildEndpointSlice(owner, { labels: labelsOf(service) }, { addressType, endpoints, ports });
 }
 
 /** Builds an EndpointSlice that is owned by another object and is deleted with it. */
-export function newSlice(
+export function buildEndpointSlice(
   owner: { apiVersion: string; kind: string; metadata: ObjectMeta },
   metadata: Pick<ObjectMeta, 'labels' | 'annotations'>,
   content: Pick<EndpointSlice, 'addressType' | 'endpoints' | 'ports'>,

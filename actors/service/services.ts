@@ -2,13 +2,13 @@
  * The Service controller, which maintains the EndpointSlices of each Service's Pods. plan.ts computes the slices, and
  * life.ts decides.
  */
-import { named, type Wake } from '#actors/controllers/wakes.ts';
-import { type ObservedService, serviceFacts } from '#actors/service/facts.ts';
+import { wakeByKey, type WakeSource } from '#actors/controllers/wakes.ts';
+import { type ObservedService, observeService } from '#actors/service/facts.ts';
 import { type ServiceIntent, serviceMachine } from '#actors/service/life.ts';
-import { hasEndpoints } from '#actors/service/plan.ts';
+import { hasManagedEndpoints } from '#actors/service/plan.ts';
 import { parseAddressRange } from '#src/api/address-pool.ts';
 import { labelMapMatcher } from '#src/api/selectors.ts';
-import { capacityOf, wantsZoneHints } from '#actors/service/zone-hints.ts';
+import { nodeZoneCapacity, wantsZoneHints } from '#actors/service/zone-hints.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -17,36 +17,36 @@ import type { Write } from '#src/client/client.ts';
 import { selectorKey } from '#src/client/indices.ts';
 import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
-import { NODE, SELECTOR, SERVICE, type Informers } from '#actors/controllers/informers.ts';
+import { NODE_INDEX, SELECTOR_INDEX, SERVICE_INDEX, type Informers } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { planOf } from '../machine-step.ts';
-import type { Plan } from '../plan.ts';
+import { planFromMachine } from '../machine-step.ts';
+import type { ReconcilePlan } from '../plan.ts';
 
 /** Returns the decisions of a Service's machine as a plain value, for callers that have no controller. Pure. */
-export function planService(input: ObservedService): Plan<ServiceIntent> {
-  return planOf(serviceMachine, serviceFacts(input));
+export function planService(input: ObservedService): ReconcilePlan<ServiceIntent> {
+  return planFromMachine(serviceMachine, observeService(input));
 }
 
-export const services = defineMachineController<Service, ObservedService, ServiceIntent>({
+export const serviceController = defineMachineController<Service, ObservedService, ServiceIntent>({
   kind: 'Service',
   apiVersion: 'v1',
   resource: SERVICES,
   component: 'endpoint-slice-controller',
-  wakes: [named(ENDPOINT_SLICES, serviceOf), named(ENDPOINTS), selectedPods(), movedNodes(), zoneCapacities()],
+  wakes: [wakeByKey(ENDPOINT_SLICES, serviceOf), wakeByKey(ENDPOINTS), selectedPods(), movedNodes(), zoneCapacities()],
   observe(service, informers, { balancerAddresses }) {
     const { namespace = '', name = '' } = service.metadata;
     return {
       service,
-      pods: hasEndpoints(service) ? informers.pods.withLabels(namespace, service.spec?.selector ?? {}) : [],
-      slices: informers.endpointSlices.byIndex(SERVICE, objectKey(service)),
+      pods: hasManagedEndpoints(service) ? informers.pods.withLabels(namespace, service.spec?.selector ?? {}) : [],
+      slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectKey(service)),
       endpoints: informers.endpoints.get(namespace, name),
       nodes: wantsZoneHints(service) ? informers.nodes.list() : [],
       zoneOf: (node) => zoneOf(informers.nodes.get(undefined, node)),
       pool: () => balancerAddresses.flatMap((text) => parseAddressRange(text) ?? []),
     };
   },
-  facts: serviceFacts,
+  facts: observeService,
   machine: serviceMachine,
   perform: {
     async writeSlices({ create, update, remove, endpoints }, { write }) {
@@ -85,7 +85,7 @@ function serviceOf({ metadata }: KubeObject): string | undefined {
 }
 
 /** Wakes the Services that select or selected a Pod when a field that affects its endpoint changes. */
-function selectedPods(): Wake {
+function selectedPods(): WakeSource {
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {
       // A Pod without an address is in no slice.
@@ -104,8 +104,8 @@ const hasAddress = (pod: Pod | undefined): boolean =>
 
 function servicesOf({ metadata: { namespace = '', labels = {} } }: Pod, { services: all }: Informers): Service[] {
   return Object.entries(labels)
-    .flatMap(([key, value]) => all.byIndex(SELECTOR, selectorKey(namespace, key, value)))
-    .filter((service) => hasEndpoints(service) && labelMapMatcher(service.spec?.selector ?? {}).matches(labels));
+    .flatMap(([key, value]) => all.byIndex(SELECTOR_INDEX, selectorKey(namespace, key, value)))
+    .filter((service) => hasManagedEndpoints(service) && labelMapMatcher(service.spec?.selector ?? {}).matches(labels));
 }
 
 const zoneOf = (node: Node | undefined): string | undefined => node?.metadata.labels?.[ZONE_LABEL];
@@ -113,14 +113,14 @@ const zoneOf = (node: Node | undefined): string | undefined => node?.metadata.la
 /**
  * Wakes the Services of a node's Pods when the node's zone changes, since their slices still name the previous zone.
  */
-function movedNodes(): Wake {
+function movedNodes(): WakeSource {
   return (informers, wake) => {
     const { nodes, pods } = informers;
     nodes.onChange((type, node, previous) => {
       // Skip the informer's initial list, during which this node is not the leader yet.
       const isFirstList = previous === undefined && !nodes.isSynced();
       if (type === 'DELETED' || zoneOf(node) === zoneOf(previous) || isFirstList) return;
-      const ofPods = pods.byIndex(NODE, node.metadata.name ?? '').flatMap((pod) => servicesOf(pod, informers));
+      const ofPods = pods.byIndex(NODE_INDEX, node.metadata.name ?? '').flatMap((pod) => servicesOf(pod, informers));
       for (const service of new Set(ofPods))
         wake(objectKey(service), { resource: NODES, type, object: node, previous });
     });
@@ -128,7 +128,7 @@ function movedNodes(): Wake {
 }
 
 /** Wakes the Services that use zone hints when the CPU capacity of a zone changes. */
-function zoneCapacities(): Wake {
+function zoneCapacities(): WakeSource {
   return ({ nodes, services: all }, wake) => {
     const hinted = new Set<string>();
     all.onChange((type, service) => {
@@ -137,7 +137,7 @@ function zoneCapacities(): Wake {
     });
     nodes.onChange((type, node, previous) => {
       if (hinted.size === 0) return;
-      if (type === 'MODIFIED' && deepEqual(capacityOf(node), previous && capacityOf(previous))) return;
+      if (type === 'MODIFIED' && deepEqual(nodeZoneCapacity(node), previous && nodeZoneCapacity(previous))) return;
       for (const key of hinted) wake(key, { resource: NODES, type, object: node, previous });
     });
   };

@@ -4,13 +4,13 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isReady } from '#src/api/pod-state.ts';
 
-export const TRIGGER_TIME = 'endpoints.kubernetes.io/last-change-trigger-time';
+export const TRIGGER_TIME_ANNOTATION = 'endpoints.kubernetes.io/last-change-trigger-time';
 
 /**
  * Returns the trigger time: the creation of a Service that has no slices yet, or else the earliest readiness change
  * that the slices do not show. Undefined if the cause has no known time, such as a Pod's deletion.
  */
-export function triggerTimeOf(
+export function endpointsTriggerTime(
   service: Service,
   before: readonly EndpointSlice[],
   after: readonly EndpointSlice[],
@@ -38,11 +38,13 @@ export function laggingTriggerTime(
 ): string | undefined {
   const revisionOf = (object?: { metadata: ObjectMeta }): number => Number(object?.metadata.resourceVersion ?? 0);
   const [newest] = slices.toSorted((a, b) => revisionOf(b) - revisionOf(a));
-  return revisionOf(newest) > revisionOf(endpoints) ? newest?.metadata.annotations?.[TRIGGER_TIME] : undefined;
+  return revisionOf(newest) > revisionOf(endpoints)
+    ? newest?.metadata.annotations?.[TRIGGER_TIME_ANNOTATION]
+    : undefined;
 }
 
 export function withTriggerTime<T extends { metadata: ObjectMeta }>(object: T, time: string | undefined): T {
-  const { annotations: { [TRIGGER_TIME]: _earlier, ...others } = {}, ...metadata } = object.metadata;
-  const annotations = time === undefined ? others : { ...others, [TRIGGER_TIME]: time };
+  const { annotations: { [TRIGGER_TIME_ANNOTATION]: _earlier, ...others } = {}, ...metadata } = object.metadata;
+  const annotations = time === undefined ? others : { ...others, [TRIGGER_TIME_ANNOTATION]: time };
   return { ...object, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
 }

@@ -16,7 +16,7 @@ export function wantsZoneHints({ metadata: { annotations = {} } }: Service): boo
 }
 
 /** Returns a node's zone and allocatable CPU; undefined if the node does not count. */
-export function capacityOf({
+export function nodeZoneCapacity({
   metadata: { labels = {} },
   status,
 }: Node): { zone: string; milliCpu: number } | undefined {
@@ -31,8 +31,11 @@ export function capacityOf({
 /**
  * Assigns each ready endpoint the zone whose clients it serves, or returns the reason why the Service gets no hints.
  */
-export function zoneHints(endpoints: readonly Endpoint[], nodes: readonly Node[]): Map<Endpoint, string> | string {
-  const capacities = nodes.flatMap((node) => capacityOf(node) ?? []);
+export function computeZoneHints(
+  endpoints: readonly Endpoint[],
+  nodes: readonly Node[],
+): Map<Endpoint, string> | string {
+  const capacities = nodes.flatMap((node) => nodeZoneCapacity(node) ?? []);
   if (capacities.some(({ zone, milliCpu }) => zone === '' || milliCpu === 0))
     return `Some nodes have no allocatable CPU or no label ${ZONE_LABEL}`;
   const ready = endpoints.filter(({ conditions }) => conditions?.ready === true);

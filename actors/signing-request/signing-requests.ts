@@ -2,7 +2,7 @@
  * The CertificateSigningRequest controller, which approves kubelets' requests, signs approved ones, and deletes expired
  * ones.
  */
-import type { Act } from '#actors/controllers/acts.ts';
+import type { IntentContext } from '#actors/controllers/acts.ts';
 import { formatTime, findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { CertificateSigningRequest, SubjectAccessReview } from '#src/api/objects/access.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -11,7 +11,7 @@ import { type Controller, defineController } from '#actors/controllers/define-co
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { expiryOf, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
 import { untilExpiredMs } from '#src/base/stored-time.ts';
-import type { WatchedNow, Plan } from '../plan.ts';
+import type { ClockedPlanContext, ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 
 const HEAD = { apiVersion: 'certificates.k8s.io/v1', kind: 'CertificateSigningRequest' };
@@ -21,7 +21,7 @@ const APPROVALS = {
   nodeclient: 'Auto approving kubelet client certificate after SubjectAccessReview.',
 };
 
-export const signingRequests: Controller = {
+export const signingRequestController: Controller = {
   reads: [SIGNING_REQUESTS],
   host: (context) => controllerOf(context).host(context),
 };
@@ -61,7 +61,7 @@ function controllerOf(context: ControllerContext): Controller {
 
 async function approve(
   { client, clock }: ControllerContext,
-  { object, write }: Act<CertificateSigningRequest>,
+  { object, write }: IntentContext<CertificateSigningRequest>,
   subresource: keyof typeof APPROVALS,
 ): Promise<void> {
   const { username = '', uid, groups = [], extra } = object.spec;
@@ -103,14 +103,14 @@ type SigningRequestIntent =
   | { readonly kind: 'sign'; readonly validityMs: number }
   | { readonly kind: 'remove' };
 
-type SigningRequestPlan = Plan<SigningRequestIntent, SigningRequestState>;
+type SigningRequestPlan = ReconcilePlan<SigningRequestIntent, SigningRequestState>;
 
 /**
  * Plans a CertificateSigningRequest: approves it if a kubelet requests its own certificate, signs it once approved, and
  * deletes it when it expires. Pure.
  * After kubernetes/pkg/controller/certificates (approver, signer, cleaner), 1.36.
  */
-function planSigningRequest(request: CertificateSigningRequest, reading: WatchedNow): SigningRequestPlan {
+function planSigningRequest(request: CertificateSigningRequest, reading: ClockedPlanContext): SigningRequestPlan {
   const { nowMs } = reading;
   const { status, metadata } = request;
   const has = (type: string): boolean => isConditionTrue(status?.conditions, type);
@@ -145,7 +145,7 @@ function planSigningRequest(request: CertificateSigningRequest, reading: Watched
  * Returns the time until a request is deleted: an hour after it was issued, denied or failed, but no later than its
  * certificate's expiry. A pending request is deleted after a day.
  */
-function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: WatchedNow): number {
+function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: ClockedPlanContext): number {
   const after = (time: string | undefined, ms: number): number => untilExpiredMs(Date.parse(time ?? '') || 0, ms, now);
   const certificate = status?.certificate ?? '';
   const verdict = ['Denied', 'Failed', ...(certificate === '' ? [] : ['Approved'])]

@@ -3,11 +3,11 @@ import type { OwnerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
-import type { Plan } from '../plan.ts';
+import type { ReconcilePlan } from '../plan.ts';
 import type { RevisionIntent, RevisionsInput } from '../revisions.ts';
 import type { StatefulSetState } from './life.ts';
 
-export interface StatefulSetFacts extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
+export interface StatefulSetInput extends Pick<RevisionsInput, 'revisions' | 'isTaken'> {
   readonly set: StatefulSet;
   /** The Pods that the StatefulSet owns, and the Pods of its namespace that have no owner. */
   readonly pods: readonly Pod[];
@@ -16,7 +16,7 @@ export interface StatefulSetFacts extends Pick<RevisionsInput, 'revisions' | 'is
 }
 
 /** A Pod to create, with those of its claims that do not exist yet. */
-export interface NewPod {
+export interface StatefulPodToCreate {
   readonly pod: Pod;
   readonly claims: readonly PersistentVolumeClaim[];
 }
@@ -24,7 +24,7 @@ export interface NewPod {
 export type StatefulSetIntent =
   | RevisionIntent
   | { readonly kind: 'claimPods'; readonly adopt: readonly Pod[]; readonly disown: readonly Pod[] }
-  | { readonly kind: 'createPods'; readonly pods: readonly NewPod[] }
+  | { readonly kind: 'createPods'; readonly pods: readonly StatefulPodToCreate[] }
   /** `ended` is true if the Pods have terminated and will be recreated. */
   | { readonly kind: 'deletePods'; readonly pods: readonly Pod[]; readonly ended: boolean }
   | { readonly kind: 'labelPods'; readonly pods: readonly { pod: Pod; labels: Record<string, string> }[] }
@@ -34,7 +34,7 @@ export type StatefulSetIntent =
       readonly claims: readonly { claim: PersistentVolumeClaim; ownerReferences: readonly OwnerReference[] }[];
     };
 
-export interface StatefulSetPlan extends Plan<StatefulSetIntent, StatefulSetState> {
+export interface StatefulSetPlan extends ReconcilePlan<StatefulSetIntent, StatefulSetState> {
   /** The text that completes "waits for …" in the displayed state. */
   readonly waitsFor?: string | undefined;
 }

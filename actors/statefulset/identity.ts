@@ -9,37 +9,37 @@ import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 
-export const POD_NAME = 'statefulset.kubernetes.io/pod-name';
-export const POD_INDEX = 'apps.kubernetes.io/pod-index';
+export const STATEFUL_POD_NAME_LABEL = 'statefulset.kubernetes.io/pod-name';
+export const POD_INDEX_LABEL = 'apps.kubernetes.io/pod-index';
 
-export const ownerOf = (set: StatefulSet) => ({ ...set, apiVersion: 'apps/v1', kind: 'StatefulSet' });
+export const statefulSetAsOwner = (set: StatefulSet) => ({ ...set, apiVersion: 'apps/v1', kind: 'StatefulSet' });
 
 /**
  * Returns a Pod's ordinal, such as 3 for `web-3` of the set `web`; undefined if the name does not belong to this set.
  */
-export function ordinalOf(set: StatefulSet, { metadata }: Pod): number | undefined {
+export function podOrdinalOf(set: StatefulSet, { metadata }: Pod): number | undefined {
   const name = metadata.name ?? '';
   const prefix = `${set.metadata.name ?? ''}-`;
   const rest = name.slice(prefix.length);
   return name.startsWith(prefix) && /^(0|[1-9]\d{0,9})$/.test(rest) ? Number(rest) : undefined;
 }
 
-export function identityLabels(set: StatefulSet, ordinal: number): Record<string, string> {
-  return { [POD_NAME]: `${set.metadata.name ?? ''}-${ordinal}`, [POD_INDEX]: String(ordinal) };
+export function statefulPodIdentityLabels(set: StatefulSet, ordinal: number): Record<string, string> {
+  return { [STATEFUL_POD_NAME_LABEL]: `${set.metadata.name ?? ''}-${ordinal}`, [POD_INDEX_LABEL]: String(ordinal) };
 }
 
-export function podAt(
+export function buildStatefulPod(
   set: StatefulSet,
   ordinal: number,
   { template, revision }: { template: PodTemplateSpec | undefined; revision: string },
 ): Pod {
-  const pod = podFromTemplate(ownerOf(set), template);
+  const pod = podFromTemplate(statefulSetAsOwner(set), template);
   const name = `${set.metadata.name ?? ''}-${ordinal}`;
   const { metadata } = pod;
   pod.metadata = {
     ...metadata,
     name,
-    labels: { ...metadata.labels, ...identityLabels(set, ordinal), [REVISION_HASH_LABEL]: revision },
+    labels: { ...metadata.labels, ...statefulPodIdentityLabels(set, ordinal), [REVISION_HASH_LABEL]: revision },
   };
   if (pod.spec === undefined) return pod;
   pod.spec.hostname = name;
@@ -50,7 +50,7 @@ export function podAt(
   pod.spec.volumes = [
     ...claims.map((volume) => ({
       name: volume,
-      persistentVolumeClaim: { claimName: claimName(set, volume, ordinal) },
+      persistentVolumeClaim: { claimName: statefulClaimName(set, volume, ordinal) },
     })),
     // A claim template replaces a Pod template volume of the same name.
     ...(pod.spec.volumes ?? []).filter((volume) => !claims.includes(volume.name)),
@@ -58,15 +58,17 @@ export function podAt(
   return pod;
 }
 
-export function claimName(set: StatefulSet, template: string, ordinal: number): string {
+export function statefulClaimName(set: StatefulSet, template: string, ordinal: number): string {
   return `${template}-${set.metadata.name ?? ''}-${ordinal}`;
 }
 
-export function claimNames(set: StatefulSet, ordinal: number): string[] {
-  return (set.spec?.volumeClaimTemplates ?? []).map(({ metadata }) => claimName(set, metadata.name ?? '', ordinal));
+export function statefulClaimNames(set: StatefulSet, ordinal: number): string[] {
+  return (set.spec?.volumeClaimTemplates ?? []).map(({ metadata }) =>
+    statefulClaimName(set, metadata.name ?? '', ordinal),
+  );
 }
 
-export function claimsAt(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
+export function buildStatefulClaims(set: StatefulSet, ordinal: number): PersistentVolumeClaim[] {
   return (set.spec?.volumeClaimTemplates ?? []).map((template) => {
     const { status: _, ...claim } = deepCopy(template);
     const { name = '', labels, annotations, finalizers } = claim.metadata;
@@ -76,12 +78,12 @@ export function claimsAt(set: StatefulSet, ordinal: number): PersistentVolumeCla
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
       metadata: {
-        name: claimName(set, name, ordinal),
+        name: statefulClaimName(set, name, ordinal),
         namespace: set.metadata.namespace ?? '',
         labels: { ...labels, ...set.spec?.selector.matchLabels },
         ...(annotations === undefined ? {} : { annotations }),
         ...(finalizers === undefined ? {} : { finalizers }),
-        ...(isOwned ? { ownerReferences: [controllerReference(ownerOf(set))] } : {}),
+        ...(isOwned ? { ownerReferences: [controllerReference(statefulSetAsOwner(set))] } : {}),
       },
     };
   });
@@ -91,20 +93,20 @@ export function claimsAt(set: StatefulSet, ordinal: number): PersistentVolumeCla
  * Returns the ownerReferences that persistentVolumeClaimRetentionPolicy requires for a claim: its Pod if that is
  * surplus, the set, or neither. Undefined if the claim has these owners already, or belongs to another object.
  */
-export function claimOwners(
+export function desiredClaimOwners(
   set: StatefulSet,
   claim: PersistentVolumeClaim,
   { pod, isSurplus }: { pod: Pod; isSurplus: boolean },
 ): OwnerReference[] | undefined {
   const { whenDeleted, whenScaled } = set.spec?.persistentVolumeClaimRetentionPolicy ?? {};
   const before = claim.metadata.ownerReferences ?? [];
-  if (hasOtherController(set, claim, pod)) return undefined;
+  if (claimHasOtherController(set, claim, pod)) return undefined;
   const others = before.filter((one) => !isOfSet(one, set, pod));
   const withPod = isSurplus && whenScaled === 'Delete';
   const owner = withPod
     ? { ...pod, apiVersion: 'v1', kind: 'Pod' }
     : whenDeleted === 'Delete'
-      ? ownerOf(set)
+      ? statefulSetAsOwner(set)
       : undefined;
   const after = owner === undefined ? others : [...others, controllerReference(owner)];
   const isSame = after.length === before.length && after.every(({ uid }) => before.some((one) => one.uid === uid));
@@ -114,7 +116,7 @@ export function claimOwners(
 const isOfSet = ({ kind, name, uid }: OwnerReference, set: StatefulSet, pod: Pod): boolean =>
   uid === set.metadata.uid || (kind === 'Pod' && name === pod.metadata.name);
 
-export function hasOtherController(set: StatefulSet, claim: PersistentVolumeClaim, pod: Pod): boolean {
+export function claimHasOtherController(set: StatefulSet, claim: PersistentVolumeClaim, pod: Pod): boolean {
   const controller = controllerOf(claim);
   return controller !== undefined && !isOfSet(controller, set, pod);
 }
@@ -122,7 +124,7 @@ export function hasOtherController(set: StatefulSet, claim: PersistentVolumeClai
 /**
  * Returns true if the claim is being deleted, by itself or with a surplus Pod. The Pod's replacement must not use it.
  */
-export function isLeaving(claim: PersistentVolumeClaim, podName: string): boolean {
+export function isClaimBeingDeleted(claim: PersistentVolumeClaim, podName: string): boolean {
   const { deletionTimestamp, ownerReferences = [] } = claim.metadata;
   return (
     deletionTimestamp !== undefined || ownerReferences.some(({ kind, name }) => kind === 'Pod' && name === podName)

@@ -9,27 +9,27 @@ import type { ControllerRevision, StatefulSet, StatefulSetStatus } from '#src/ap
 import { availability, isReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import type { Note, Now } from '../plan.ts';
+import type { PlanContext, PlannedEvent } from '../plan.ts';
 import { planRevisions, surplusRevisions } from '../revisions.ts';
-import type { StatefulSetFacts, StatefulSetPlan } from './facts.ts';
-import { claimNames, hasOtherController, ordinalOf, ownerOf } from './identity.ts';
+import type { StatefulSetInput, StatefulSetPlan } from './facts.ts';
+import { claimHasOtherController, podOrdinalOf, statefulClaimNames, statefulSetAsOwner } from './identity.ts';
 import { type OrdinalState, ordinalStateOf } from './life.ts';
-import { nextSteps } from './steps.ts';
+import { nextStatefulSetSteps } from './steps.ts';
 
-export function planStatefulSet(facts: StatefulSetFacts, now: Now): StatefulSetPlan {
+export function planStatefulSet(facts: StatefulSetInput, now: PlanContext): StatefulSetPlan {
   const plan = planSteps(facts, now);
   const isDeleting = facts.set.metadata.deletionTimestamp !== undefined;
   return isDeleting ? { ...plan, state: 'ending' } : plan;
 }
 
-function planSteps(facts: StatefulSetFacts, { nowMs }: Now): StatefulSetPlan {
+function planSteps(facts: StatefulSetInput, { nowMs }: PlanContext): StatefulSetPlan {
   const { set, claimOf } = facts;
   const isDeleting = set.metadata.deletionTimestamp !== undefined;
   const { owned, adopt, disown } = claimsOf(set, facts.pods);
   if (adopt.length + disown.length > 0) return { state: 'claiming', intents: [{ kind: 'claimPods', adopt, disown }] };
   const { revisions, isTaken } = facts;
   const recorded = planRevisions({
-    owner: ownerOf(set),
+    owner: statefulSetAsOwner(set),
     revisions,
     isTaken,
     hashLabel: 'controller.kubernetes.io/hash',
@@ -52,7 +52,7 @@ function planSteps(facts: StatefulSetFacts, { nowMs }: Now): StatefulSetPlan {
     notes: conflictsOf(facts, owned),
   };
   if (isDeleting) return { ...rest, state: 'ending', intents: [] };
-  const steps = nextSteps({ set, pods: owned, current, newest, claimOf, nowMs });
+  const steps = nextStatefulSetSteps({ set, pods: owned, current, newest, claimOf, nowMs });
   if (steps.intents.length > 0 || steps.waitsFor !== undefined) return { ...rest, ...steps };
   const live = new Set([current, newest].map(({ metadata }) => metadata.name));
   for (const { metadata } of owned) live.add(metadata.labels?.[REVISION_HASH_LABEL]);
@@ -61,13 +61,13 @@ function planSteps(facts: StatefulSetFacts, { nowMs }: Now): StatefulSetPlan {
 }
 
 /** Warnings about claims that the retention policy should delete, and cannot. */
-function conflictsOf({ set, claimOf }: StatefulSetFacts, pods: readonly Pod[]): Note[] {
+function conflictsOf({ set, claimOf }: StatefulSetInput, pods: readonly Pod[]): PlannedEvent[] {
   const { whenDeleted, whenScaled } = set.spec?.persistentVolumeClaimRetentionPolicy ?? {};
   if (whenDeleted !== 'Delete' && whenScaled !== 'Delete') return [];
   return pods.flatMap((pod) =>
-    claimNames(set, ordinalOf(set, pod) ?? -1).flatMap((name): Note[] => {
+    statefulClaimNames(set, podOrdinalOf(set, pod) ?? -1).flatMap((name): PlannedEvent[] => {
       const claim = claimOf(name);
-      if (claim === undefined || !hasOtherController(set, claim, pod)) return [];
+      if (claim === undefined || !claimHasOtherController(set, claim, pod)) return [];
       const message = `PersistentVolumeClaim ${name} has another controller, so the retention policy is ignored for it`;
       return [{ type: 'Warning', reason: 'ConflictingController', message }];
     }),
@@ -77,7 +77,7 @@ function conflictsOf({ set, claimOf }: StatefulSetFacts, pods: readonly Pod[]): 
 function ordinalStatesOf(set: StatefulSet, pods: readonly Pod[]): ReadonlyMap<number, OrdinalState> {
   const states = new Map<number, OrdinalState>();
   for (const pod of pods) {
-    const ordinal = ordinalOf(set, pod);
+    const ordinal = podOrdinalOf(set, pod);
     if (ordinal !== undefined) states.set(ordinal, ordinalStateOf(pod));
   }
   return states;
@@ -89,7 +89,7 @@ function claimsOf(set: StatefulSet, pods: readonly Pod[]): { owned: Pod[]; adopt
   const claims = { owned: [] as Pod[], adopt: [] as Pod[], disown: [] as Pod[] };
   for (const pod of pods) {
     const controller = controllerOf(pod);
-    const isMember = ordinalOf(set, pod) !== undefined && matcher.matches(pod.metadata.labels);
+    const isMember = podOrdinalOf(set, pod) !== undefined && matcher.matches(pod.metadata.labels);
     if (controller?.uid === set.metadata.uid) (isMember || isDeleting ? claims.owned : claims.disown).push(pod);
     else if (controller === undefined && isMember && !isDeleting && pod.metadata.deletionTimestamp === undefined)
       claims.adopt.push(pod);

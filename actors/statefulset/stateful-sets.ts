@@ -2,12 +2,17 @@
  * The StatefulSet controller, whose Pods have stable names and their own claims. The decisions are in
  * actors/statefulset/plan.ts.
  */
-import type { Act } from '#actors/controllers/acts.ts';
-import { owned, type Wake } from '#actors/controllers/wakes.ts';
-import type { NewPod, StatefulSetFacts, StatefulSetIntent, StatefulSetPlan } from '#actors/statefulset/facts.ts';
+import type { IntentContext } from '#actors/controllers/acts.ts';
+import { wakeOwnerOf, type WakeSource } from '#actors/controllers/wakes.ts';
+import type {
+  StatefulPodToCreate,
+  StatefulSetInput,
+  StatefulSetIntent,
+  StatefulSetPlan,
+} from '#actors/statefulset/facts.ts';
 import { ORDINAL_STATES, STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
-import { ownerOf } from '#actors/statefulset/identity.ts';
+import { statefulSetAsOwner } from '#actors/statefulset/identity.ts';
 import { controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -15,25 +20,33 @@ import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { type ResourceRef, CONTROLLER_REVISIONS, PODS, STATEFUL_SETS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Write } from '#src/client/client.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { CONTROLLER, NAMESPACE } from '#actors/controllers/informers.ts';
-import { revisionPerformers, revisionsFor } from '#actors/controllers/revisions.ts';
+import { CONTROLLER_INDEX, NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import { observeRevisions, revisionPerformers } from '#actors/controllers/revisions.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
-export const statefulSets = defineController<StatefulSet, StatefulSetFacts, StatefulSetPlan, StatefulSetIntent>({
+export const statefulSetController = defineController<
+  StatefulSet,
+  StatefulSetInput,
+  StatefulSetPlan,
+  StatefulSetIntent
+>({
   kind: 'StatefulSet',
   apiVersion: 'apps/v1',
   resource: STATEFUL_SETS,
   component: 'statefulset-controller',
   reads: [CONTROLLER_REVISIONS, VOLUME_CLAIMS],
-  wakes: [owned(PODS), owned(CONTROLLER_REVISIONS), ownClaims()],
+  wakes: [wakeOwnerOf(PODS), wakeOwnerOf(CONTROLLER_REVISIONS), ownClaims()],
   observe(set, informers) {
     const { namespace = '', uid = '' } = set.metadata;
     const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
     return {
       set,
-      pods: [...informers.pods.byIndex(CONTROLLER, uid), ...informers.pods.byIndex(CONTROLLER, `orphan/${namespace}`)],
+      pods: [
+        ...informers.pods.byIndex(CONTROLLER_INDEX, uid),
+        ...informers.pods.byIndex(CONTROLLER_INDEX, `orphan/${namespace}`),
+      ],
       claimOf: (name) => claims.get(namespace, name),
-      ...revisionsFor(set, informers),
+      ...observeRevisions(set, informers),
     };
   },
   plan: planStatefulSet,
@@ -42,7 +55,7 @@ export const statefulSets = defineController<StatefulSet, StatefulSetFacts, Stat
   perform: {
     ...revisionPerformers<StatefulSet>({ apiVersion: 'apps/v1', kind: 'StatefulSet' }),
     async claimPods({ adopt, disown }, act) {
-      const owner = controllerReference(ownerOf(act.object));
+      const owner = controllerReference(statefulSetAsOwner(act.object));
       await act.write([
         ...adopt.map((pod) => patch(PODS, pod, { ownerReferences: [owner] })),
         ...disown.map((pod) => patch(PODS, pod, { ownerReferences: [{ $patch: 'delete', uid: owner.uid }] })),
@@ -75,7 +88,7 @@ export const statefulSets = defineController<StatefulSet, StatefulSetFacts, Stat
  * Creates all Pods at once. After a failure it uses doubling batches (slow start), so that a quota does not reject 500
  * requests.
  */
-async function createPods(act: Act<StatefulSet>, pods: readonly NewPod[]): Promise<void> {
+async function createPods(act: IntentContext<StatefulSet>, pods: readonly StatefulPodToCreate[]): Promise<void> {
   let lot = act.failures > 0 ? 1 : pods.length;
   for (let made = 0; made < pods.length; made += lot, lot *= 2) {
     await all(pods.slice(made, made + lot), async ({ pod, claims }) => {
@@ -86,7 +99,7 @@ async function createPods(act: Act<StatefulSet>, pods: readonly NewPod[]): Promi
   }
 }
 
-async function createClaim(act: Act<StatefulSet>, pod: Pod, claim: PersistentVolumeClaim): Promise<void> {
+async function createClaim(act: IntentContext<StatefulSet>, pod: Pod, claim: PersistentVolumeClaim): Promise<void> {
   const { namespace = '', name = '' } = claim.metadata;
   const what = `Claim ${name} Pod ${pod.metadata.name ?? ''}`;
   await withEvent(act, 'create', what, [{ verb: 'create', resource: VOLUME_CLAIMS, namespace, object: claim }]);
@@ -94,7 +107,7 @@ async function createClaim(act: Act<StatefulSet>, pod: Pod, claim: PersistentVol
 
 /** Performs a step, and records its result as an Event. */
 async function withEvent(
-  act: Act<StatefulSet>,
+  act: IntentContext<StatefulSet>,
   verb: 'create' | 'delete',
   what: string,
   writes: readonly Write[],
@@ -112,7 +125,7 @@ async function withEvent(
   act.note({ type: 'Normal', reason: `Successful${done}`, message: `${text} ${end}` });
 }
 
-function noteEnded({ object, note }: Act<StatefulSet>, { metadata, status }: Pod): void {
+function noteEnded({ object, note }: IntentContext<StatefulSet>, { metadata, status }: Pod): void {
   const set = `StatefulSet ${object.metadata.namespace ?? ''}/${object.metadata.name ?? ''}`;
   const name = metadata.name ?? '';
   if (status?.phase === 'Failed')
@@ -147,7 +160,7 @@ function deletion({ metadata }: Pod): Write {
  * Wakes a StatefulSet when one of its claims is created, is deleted or changes owners. Binding is the scheduler's
  * concern.
  */
-function ownClaims(): Wake {
+function ownClaims(): WakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).onChange((type, claim, previous) => {
       const { deletionTimestamp, ownerReferences } = claim.metadata;
@@ -156,7 +169,7 @@ function ownClaims(): Wake {
         previous?.metadata.deletionTimestamp === deletionTimestamp &&
         JSON.stringify(previous?.metadata.ownerReferences) === JSON.stringify(ownerReferences);
       if (isSame) return;
-      const sets = informers.whole<StatefulSet>(STATEFUL_SETS).byIndex(NAMESPACE, claim.metadata.namespace ?? '');
+      const sets = informers.whole<StatefulSet>(STATEFUL_SETS).byIndex(NAMESPACE_INDEX, claim.metadata.namespace ?? '');
       for (const set of sets) {
         const ends = `-${set.metadata.name ?? ''}-`;
         const isIts = (set.spec?.volumeClaimTemplates ?? []).some(({ metadata }) =>

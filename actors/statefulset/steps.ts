@@ -8,12 +8,20 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
 import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
-import { BURST_PODS } from '../replicaset/plan.ts';
-import { templateOf } from '../revisions.ts';
-import type { NewPod, StatefulSetFacts, StatefulSetIntent, StatefulSetPlan } from './facts.ts';
-import { claimNames, claimOwners, claimsAt, identityLabels, isLeaving, ordinalOf, podAt } from './identity.ts';
+import { BURST_PODS_MAX } from '../replicaset/plan.ts';
+import { podTemplateOfRevision } from '../revisions.ts';
+import type { StatefulPodToCreate, StatefulSetInput, StatefulSetIntent, StatefulSetPlan } from './facts.ts';
+import {
+  buildStatefulClaims,
+  buildStatefulPod,
+  desiredClaimOwners,
+  isClaimBeingDeleted,
+  podOrdinalOf,
+  statefulClaimNames,
+  statefulPodIdentityLabels,
+} from './identity.ts';
 
-export interface Scene extends Pick<StatefulSetFacts, 'set' | 'pods' | 'claimOf'> {
+export interface StatefulSetStepContext extends Pick<StatefulSetInput, 'set' | 'pods' | 'claimOf'> {
   readonly current: ControllerRevision;
   readonly newest: ControllerRevision;
   readonly nowMs: number;
@@ -32,7 +40,7 @@ interface Ranks {
   surplus: readonly Pod[];
 }
 
-export function nextSteps(scene: Scene): Steps {
+export function nextStatefulSetSteps(scene: StatefulSetStepContext): Steps {
   const ranks = ranksOf(scene);
   const mending = mend(scene, ranks);
   if (mending.length > 0) return { state: 'scaling', intents: mending };
@@ -42,13 +50,13 @@ export function nextSteps(scene: Scene): Steps {
   return fewer === IDLE ? update(scene, ranks) : fewer;
 }
 
-function ranksOf({ set, pods }: Scene): Ranks {
+function ranksOf({ set, pods }: StatefulSetStepContext): Ranks {
   const first = set.spec?.ordinals?.start ?? 0;
   const end = first + (set.spec?.replicas ?? 1);
   const kept = new Map<number, Pod>();
   const surplus: { ordinal: number; pod: Pod }[] = [];
   for (const pod of pods) {
-    const ordinal = ordinalOf(set, pod) ?? -1;
+    const ordinal = podOrdinalOf(set, pod) ?? -1;
     if (ordinal >= first && ordinal < end) kept.set(ordinal, pod);
     else surplus.push({ ordinal, pod });
   }
@@ -57,20 +65,20 @@ function ranksOf({ set, pods }: Scene): Ranks {
 }
 
 /** Returns the intents that repair the labels and claims of the existing Pods. */
-function mend({ set, pods, claimOf }: Scene, { kept }: Ranks): StatefulSetIntent[] {
+function mend({ set, pods, claimOf }: StatefulSetStepContext, { kept }: Ranks): StatefulSetIntent[] {
   const labelled: { pod: Pod; labels: Record<string, string> }[] = [];
   const owners: Extract<StatefulSetIntent, { kind: 'ownClaims' }>['claims'][number][] = [];
   const missing: Extract<StatefulSetIntent, { kind: 'createClaims' }>['missing'][number][] = [];
   for (const pod of pods) {
-    const ordinal = ordinalOf(set, pod);
+    const ordinal = podOrdinalOf(set, pod);
     if (ordinal === undefined) continue;
     const isSurplus = kept.get(ordinal) !== pod;
     const isStaying = !isSurplus && !isEnding(pod);
-    const labels = identityLabels(set, ordinal);
+    const labels = statefulPodIdentityLabels(set, ordinal);
     if (isStaying && Object.entries(labels).some(([key, value]) => pod.metadata.labels?.[key] !== value))
       labelled.push({ pod, labels });
     let lacksClaim = false;
-    for (const name of claimNames(set, ordinal)) {
+    for (const name of statefulClaimNames(set, ordinal)) {
       const claim = claimOf(name);
       if (claim === undefined) {
         lacksClaim = true;
@@ -78,11 +86,14 @@ function mend({ set, pods, claimOf }: Scene, { kept }: Ranks): StatefulSetIntent
       }
       // A terminating surplus Pod is deleted together with its claim, even if its ordinal is in range again by now.
       const isItsOwn = claim.metadata.ownerReferences?.some(({ uid }) => uid === pod.metadata.uid) === true;
-      const ownerReferences = claimOwners(set, claim, { pod, isSurplus: isSurplus || (isEnding(pod) && isItsOwn) });
+      const ownerReferences = desiredClaimOwners(set, claim, {
+        pod,
+        isSurplus: isSurplus || (isEnding(pod) && isItsOwn),
+      });
       if (ownerReferences !== undefined) owners.push({ claim, ownerReferences });
     }
     if (!lacksClaim || !isStaying || pod.status?.phase !== 'Pending') continue;
-    for (const claim of claimsAt(set, ordinal))
+    for (const claim of buildStatefulClaims(set, ordinal))
       if (claimOf(claim.metadata.name ?? '') === undefined) missing.push({ pod, claim });
   }
   return [
@@ -92,12 +103,12 @@ function mend({ set, pods, claimOf }: Scene, { kept }: Ranks): StatefulSetIntent
   ];
 }
 
-function fill(scene: Scene, { first, end, kept }: Ranks): Steps {
+function fill(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Steps {
   const isOrdered = scene.set.spec?.podManagementPolicy !== 'Parallel';
-  const made: NewPod[] = [];
+  const made: StatefulPodToCreate[] = [];
   const ended: Pod[] = [];
   let waitsFor: string | undefined;
-  for (let ordinal = first; ordinal < end && made.length < BURST_PODS; ordinal += 1) {
+  for (let ordinal = first; ordinal < end && made.length < BURST_PODS_MAX; ordinal += 1) {
     const pod = kept.get(ordinal);
     if (pod === undefined) {
       const one = newPod(scene, ordinal);
@@ -122,20 +133,23 @@ function fill(scene: Scene, { first, end, kept }: Ranks): Steps {
  * Describes the state that a Pod must reach. As in Kubernetes, a Pod stuck on a bad template is not replaced until a
  * user deletes it.
  */
-function healthOf({ newest }: Scene, { metadata }: Pod): string {
+function healthOf({ newest }: StatefulSetStepContext, { metadata }: Pod): string {
   const isOld = metadata.labels?.[REVISION_HASH_LABEL] !== newest.metadata.name;
   return isOld ? 'available, or deleted by you: its template is not the newest' : 'available';
 }
 
 /** Builds the Pod and claims for an ordinal, or returns a text that describes what must happen first. */
-function newPod(scene: Scene, ordinal: number): NewPod | string {
+function newPod(scene: StatefulSetStepContext, ordinal: number): StatefulPodToCreate | string {
   const { set, claimOf, current, newest } = scene;
   const revision = isBeforeRollout(scene, ordinal) ? current : newest;
-  const pod = podAt(set, ordinal, { template: templateOf(revision), revision: revision.metadata.name ?? '' });
-  const claims = claimsAt(set, ordinal);
+  const pod = buildStatefulPod(set, ordinal, {
+    template: podTemplateOfRevision(revision),
+    revision: revision.metadata.name ?? '',
+  });
+  const claims = buildStatefulClaims(set, ordinal);
   for (const { metadata } of claims) {
     const claim = claimOf(metadata.name ?? '');
-    if (claim !== undefined && isLeaving(claim, pod.metadata.name ?? ''))
+    if (claim !== undefined && isClaimBeingDeleted(claim, pod.metadata.name ?? ''))
       return `claim ${metadata.name ?? ''} to be gone`;
   }
   return { pod, claims: claims.filter(({ metadata }) => claimOf(metadata.name ?? '') === undefined) };
@@ -146,7 +160,7 @@ function newPod(scene: Scene, ordinal: number): NewPod | string {
  * decides. Without one, the Pods that still have the old template show how far the rollout has got, and a stuck rollout
  * must not spread to a lost Pod.
  */
-function isBeforeRollout(scene: Scene, ordinal: number): boolean {
+function isBeforeRollout(scene: StatefulSetStepContext, ordinal: number): boolean {
   const { set, pods, current, newest } = scene;
   const { updateStrategy, ordinals } = set.spec ?? {};
   const first = ordinals?.start ?? 0;
@@ -155,18 +169,18 @@ function isBeforeRollout(scene: Scene, ordinal: number): boolean {
     return ordinal < first + (updateStrategy.rollingUpdate.partition ?? 0);
   const has = (pod: Pod, { metadata }: ControllerRevision): boolean =>
     pod.metadata.labels?.[REVISION_HASH_LABEL] === metadata.name;
-  const above = pods.filter((pod) => (ordinalOf(set, pod) ?? -1) > ordinal);
-  if (pods.some((pod) => (ordinalOf(set, pod) ?? Infinity) < ordinal && has(pod, newest))) return false;
+  const above = pods.filter((pod) => (podOrdinalOf(set, pod) ?? -1) > ordinal);
+  if (pods.some((pod) => (podOrdinalOf(set, pod) ?? Infinity) < ordinal && has(pod, newest))) return false;
   // With the Parallel policy, an unready Pod is replaced out of order, as long as the new template works.
   const isOrdered = set.spec?.podManagementPolicy !== 'Parallel';
   return above.some((pod) => (has(pod, newest) ? !isAvailable(scene, pod) : isOrdered && has(pod, current)));
 }
 
-function shrink(scene: Scene, { surplus }: Ranks): Steps {
+function shrink(scene: StatefulSetStepContext, { surplus }: Ranks): Steps {
   const [highest] = surplus;
   if (highest === undefined) return IDLE;
   if (scene.set.spec?.podManagementPolicy === 'Parallel') {
-    const pods = surplus.filter((pod) => !isEnding(pod)).slice(0, BURST_PODS);
+    const pods = surplus.filter((pod) => !isEnding(pod)).slice(0, BURST_PODS_MAX);
     return pods.length > 0 ? { state: 'scaling', intents: [{ kind: 'deletePods', pods, ended: false }] } : IDLE;
   }
   const wait = (pod: Pod, until: string): Steps => ({
@@ -186,7 +200,7 @@ function shrink(scene: Scene, { surplus }: Ranks): Steps {
  * Updates Pods from the highest ordinal down to the partition. Pods that are not ready anyway do not count as a loss, but they too wait
  * until the Pods that were replaced before them are available: the new template may be worse.
  */
-function update(scene: Scene, { first, end, kept }: Ranks): Steps {
+function update(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Steps {
   const { updateStrategy, replicas = 1 } = scene.set.spec ?? {};
   if (updateStrategy?.type === 'OnDelete') return IDLE;
   const { partition = 0, maxUnavailable = 1 } = updateStrategy?.rollingUpdate ?? {};
@@ -220,6 +234,6 @@ function isRunningAndReady(pod: Pod): boolean {
   return pod.status?.phase === 'Running' && isReady(pod);
 }
 
-function isAvailable({ set, nowMs }: Scene, pod: Pod): boolean {
+function isAvailable({ set, nowMs }: StatefulSetStepContext, pod: Pod): boolean {
   return !isEnding(pod) && isRunningAndReady(pod) && isAvailableFor(pod, set.spec?.minReadySeconds, nowMs);
 }

@@ -1,13 +1,13 @@
 /** Plans the attaching and detaching of a volume, for drivers that Kontiki calls itself. Pure. */
 import type { VolumeAttachment } from '#src/api/objects/storage.ts';
 import { formatTime } from '#src/api/object.ts';
-import type { Now, Plan } from '../plan.ts';
+import type { PlanContext, ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 
 /** The finalizer that keeps a VolumeAttachment until the driver has detached the volume. */
 export const ATTACHMENT_FINALIZER = 'csi.kontiki/attachment';
 
-export interface AttachmentFacts {
+export interface VolumeAttachmentInput {
   readonly attachment: VolumeAttachment;
   /**
    * The party that attaches the volume. `cluster`: a sidecar in the cluster. `driver`: the driver on the given node.
@@ -23,11 +23,11 @@ export type AttachmentIntent =
   | { readonly kind: 'attach'; readonly node: string }
   | { readonly kind: 'detach'; readonly node: string };
 
-export type AttachmentPlan = Plan<AttachmentIntent, AttachmentState>;
+export type AttachmentPlan = ReconcilePlan<AttachmentIntent, AttachmentState>;
 
 export function planAttachment(
-  { attachment, by, isRegistered }: AttachmentFacts,
-  { nowMs, failure }: Now,
+  { attachment, by, isRegistered }: VolumeAttachmentInput,
+  { nowMs, failure }: PlanContext,
 ): AttachmentPlan {
   const { metadata, status } = attachment;
   const isOurs = metadata.finalizers?.includes(ATTACHMENT_FINALIZER) === true;

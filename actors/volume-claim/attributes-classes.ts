@@ -1,6 +1,6 @@
 /** A deleted VolumeAttributesClass keeps its finalizer until no claim and no volume names it. */
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { keyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
+import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { ATTRIBUTES_CLASSES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { ATTRIBUTES_CLASS_PROTECTION } from '#src/api/volume-binding.ts';
@@ -20,12 +20,12 @@ const classesOf = ({ spec, status }: User): (string | undefined)[] => [
   status?.modifyVolumeStatus?.targetVolumeAttributesClassName,
 ];
 
-export function releaseAttributesClasses(context: ControllerContext): ControlLoop {
+export function createAttributesClassProtector(context: ControllerContext): ControlLoop {
   const classes = context.informers.metadata(ATTRIBUTES_CLASSES);
   const users = [VOLUME_CLAIMS, PERSISTENT_VOLUMES].map((resource) => context.informers.whole<User>(resource));
   const deleted = (): string[] =>
     (classes?.list() ?? []).flatMap(({ metadata }) => (metadata?.deletionTimestamp ? [metadata.name ?? ''] : []));
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'attributes-classes',
     keys: deleted,
     async handle(name, term) {

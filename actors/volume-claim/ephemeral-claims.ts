@@ -3,9 +3,9 @@
  * with the Pod.
  */
 import type { ControllerContext } from '#actors/controllers/context.ts';
-import { type ControlLoop, keyedLoop } from '#actors/controllers/control-loop.ts';
-import { NAMESPACE } from '#actors/controllers/informers.ts';
-import { LOT_WRITES_MAX } from '#actors/controllers/lots.ts';
+import { type ControlLoop, createKeyedLoop } from '#actors/controllers/control-loop.ts';
+import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
+import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -15,7 +15,7 @@ import { split, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { ephemeralClaimName, strangerTo } from '#src/api/volume-binding.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
-export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
+export function createEphemeralVolumeController(context: ControllerContext): ControlLoop {
   const { informers, write } = context;
   const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
 
@@ -49,9 +49,9 @@ export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
     }
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'ephemeral-claims',
-    workers: LOT_WRITES_MAX,
+    workers: BATCH_WRITES_MAX,
     keys: () =>
       informers.pods
         .list()
@@ -67,7 +67,7 @@ export function makeEphemeralClaims(context: ControllerContext): ControlLoop {
   claims.onChange((type, { metadata }) => {
     if (type !== 'DELETED') return;
     // The deleted claim may have been blocking the name that a Pod's claim needs.
-    for (const pod of informers.pods.byIndex(NAMESPACE, metadata.namespace ?? ''))
+    for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, metadata.namespace ?? ''))
       if (lackingOf(pod).length > 0) loop.look(objectKey(pod));
   });
   return loop;

@@ -1,7 +1,7 @@
 /** The lifecycle of a PersistentVolumeClaim. Once bound, it never gets another volume. */
 import type { StateTable } from '../life.ts';
 
-export const CLAIM_STATES = {
+export const VOLUME_CLAIM_STATES = {
   pending: { waitsFor: 'a matching volume', next: ['waitingForPod', 'binding', 'ending'] },
   waitingForPod: { waitsFor: 'a Pod that uses it', next: ['pending', 'binding', 'ending'] },
   binding: { waitsFor: 'its volume to be bound', next: ['bound', 'pending', 'ending'] },
@@ -11,4 +11,4 @@ export const CLAIM_STATES = {
   ending: { waitsFor: 'the Pods that use it to be deleted', next: [] },
 } satisfies StateTable;
 
-export type ClaimState = keyof typeof CLAIM_STATES;
+export type VolumeClaimState = keyof typeof VOLUME_CLAIM_STATES;

@@ -10,7 +10,10 @@ import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.t
 const MODES = ['ReadWriteOnce', 'ReadWriteOncePod'];
 
 /** Returns the reason why no local-path volume can be provisioned for the claim; undefined if one can. */
-export function refusalOf({ spec = {} }: PersistentVolumeClaim, node: Node | undefined): string | undefined {
+export function localPathRejectionReason(
+  { spec = {} }: PersistentVolumeClaim,
+  node: Node | undefined,
+): string | undefined {
   const wrong = (spec.accessModes ?? []).find((mode) => !MODES.includes(mode));
   if (wrong !== undefined)
     return `accessModes has ${wrong}, but a directory is on one node only; ask for ReadWriteOnce, or for the class 'replicated'`;
@@ -22,7 +25,11 @@ export function refusalOf({ spec = {} }: PersistentVolumeClaim, node: Node | und
   return "no node is chosen; the class's volumeBindingMode has to be WaitForFirstConsumer";
 }
 
-export function volumeOf(claim: PersistentVolumeClaim, node: Node, storageClass: StorageClass): PersistentVolume {
+export function buildLocalPathVolume(
+  claim: PersistentVolumeClaim,
+  node: Node,
+  storageClass: StorageClass,
+): PersistentVolume {
   const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
   const volume = `pvc-${uid}`;
   const nodeName = node.metadata.name ?? '';

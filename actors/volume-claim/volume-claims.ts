@@ -1,11 +1,11 @@
 /**
- * The PersistentVolumeClaim controller, which finds or provisions a volume for each claim. `planClaim` makes the
+ * The PersistentVolumeClaim controller, which finds or provisions a volume for each claim. `planVolumeClaim` makes the
  * decisions.
  */
-import type { Wake } from '#actors/controllers/wakes.ts';
-import { BOUND_BY_CONTROLLER } from '#actors/persistent-volume/plan.ts';
-import { CLAIM_STATES, type ClaimState } from '#actors/volume-claim/life.ts';
-import { refusalOf, volumeOf } from '#actors/volume-claim/local-path.ts';
+import type { WakeSource } from '#actors/controllers/wakes.ts';
+import { BOUND_BY_CONTROLLER_ANNOTATION } from '#actors/persistent-volume/plan.ts';
+import { VOLUME_CLAIM_STATES, type VolumeClaimState } from '#actors/volume-claim/life.ts';
+import { buildLocalPathVolume, localPathRejectionReason } from '#actors/volume-claim/local-path.ts';
 import { capabilityOf, RESIZE_PENDING } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isApiError } from '#src/api/api-error.ts';
@@ -31,19 +31,19 @@ import type { Write } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import {
   callDriver,
-  followDrivers,
-  isExhausted,
-  makerOf,
-  secretOf,
+  watchCsiDrivers,
+  isResourceExhausted,
+  chooseCsiDriverNode,
+  readCsiSecret,
   capabilityOnNode,
 } from '#actors/controllers/csi/calls.ts';
-import { createVolume, topologyOf } from '#actors/controllers/csi/create-volume.ts';
+import { nodeTopologyRequirements, provisionCsiVolume } from '#actors/controllers/csi/create-volume.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { NAMESPACE, VOLUME_SOURCE, type Informers } from '#actors/controllers/informers.ts';
+import { NAMESPACE_INDEX, VOLUME_SOURCE_INDEX, type Informers } from '#actors/controllers/informers.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Note, Plan } from '../plan.ts';
+import type { PlannedEvent, ReconcilePlan } from '../plan.ts';
 import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
 import { keyOf, objectKey } from '#src/client/object-copy.ts';
 
@@ -54,7 +54,7 @@ import { keyOf, objectKey } from '#src/client/object-copy.ts';
 const BIND_COMPLETED = 'pv.kubernetes.io/bind-completed';
 const PROVISIONER = 'volume.kubernetes.io/storage-provisioner';
 
-export interface ClaimFacts {
+export interface VolumeClaimInput {
   claim: PersistentVolumeClaim;
   /** All PersistentVolumes of the cluster. They are needed only while the claim is unbound. */
   volumes: readonly PersistentVolume[];
@@ -91,9 +91,9 @@ type ClaimIntent =
   /** Removes the selected node, so that the scheduler chooses again. */
   | { readonly kind: 'forgetNode' };
 
-type ClaimPlan = Plan<ClaimIntent, ClaimState>;
+type ClaimPlan = ReconcilePlan<ClaimIntent, VolumeClaimState>;
 
-export function planClaim(facts: ClaimFacts): ClaimPlan {
+export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   const { claim, volume, isUsed } = facts;
   const { metadata, spec = {} } = claim;
   const isProtected = (metadata.finalizers ?? []).includes(CLAIM_PROTECTION);
@@ -135,7 +135,15 @@ export function planClaim(facts: ClaimFacts): ClaimPlan {
   return { state: 'bound', intents: [], notes, status: deepEqual(status, claim.status) ? undefined : status };
 }
 
-function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker, waitingPod }: ClaimFacts): ClaimPlan {
+function planUnbound({
+  claim,
+  volumes,
+  storageClass,
+  defaultClass,
+  node,
+  maker,
+  waitingPod,
+}: VolumeClaimInput): ClaimPlan {
   const kept = volumes.find((one) => isKeptFor(one, claim));
   if (kept !== undefined) return { state: 'binding', intents: [{ kind: 'bindClaim', volume: kept }] };
   const chosen = claim.metadata.annotations?.[SELECTED_NODE];
@@ -172,7 +180,7 @@ function planUnbound({ claim, volumes, storageClass, defaultClass, node, maker, 
   if (provisioner !== LOCAL_PATH && maker?.create !== undefined)
     return { state: 'binding', intents: [{ kind: 'createVolume', node: maker.create, storageClass }] };
   if (provisioner !== LOCAL_PATH) return planForeign(claim, provisioner);
-  const why = refusalOf(claim, node);
+  const why = localPathRejectionReason(claim, node);
   if (why !== undefined || node === undefined)
     return pending(warning('ProvisioningFailed', `failed to provision volume with StorageClass "${name}": ${why}`));
   return { state: 'binding', intents: [{ kind: 'provision', node, storageClass }] };
@@ -199,14 +207,14 @@ function lost(claim: PersistentVolumeClaim, reason: string, message: string): Cl
   return { state: 'lost', intents: [], status: { phase: 'Lost' }, notes: [warning(reason, message)] };
 }
 
-function pending(...notes: Note[]): ClaimPlan {
+function pending(...notes: PlannedEvent[]): ClaimPlan {
   return { state: 'pending', intents: [], notes };
 }
 
-const normal = (reason: string, message: string): Note => ({ type: 'Normal', reason, message });
-const warning = (reason: string, message: string): Note => ({ type: 'Warning', reason, message });
+const normal = (reason: string, message: string): PlannedEvent => ({ type: 'Normal', reason, message });
+const warning = (reason: string, message: string): PlannedEvent => ({ type: 'Warning', reason, message });
 
-export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, ClaimPlan, ClaimIntent>({
+export const volumeClaimController = defineController<PersistentVolumeClaim, VolumeClaimInput, ClaimPlan, ClaimIntent>({
   kind: 'PersistentVolumeClaim',
   apiVersion: 'v1',
   resource: VOLUME_CLAIMS,
@@ -219,7 +227,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
     const named = spec?.volumeName ?? '';
     const isEnding = metadata.deletionTimestamp !== undefined;
     const name = metadata.name ?? '';
-    const copies = informers.whole(VOLUME_CLAIMS).byIndex(VOLUME_SOURCE, `claim/${metadata.namespace}/${name}`);
+    const copies = informers.whole(VOLUME_CLAIMS).byIndex(VOLUME_SOURCE_INDEX, `claim/${metadata.namespace}/${name}`);
     return {
       claim,
       volumes: named === '' && !isEnding ? volumes.list() : [],
@@ -230,18 +238,18 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       maker: makersFor(claim, informers),
       waitingPod: () =>
         informers.pods
-          .byIndex(NAMESPACE, metadata.namespace ?? '')
+          .byIndex(NAMESPACE_INDEX, metadata.namespace ?? '')
           .find((pod) => (pod.spec?.nodeName ?? '') === '' && claimsOf(pod).includes(name))?.metadata.name,
       isUsed:
         isEnding &&
         (copies.length > 0 ||
           informers.pods
-            .byIndex(NAMESPACE, metadata.namespace ?? '')
+            .byIndex(NAMESPACE_INDEX, metadata.namespace ?? '')
             .some((pod) => (pod.spec?.nodeName ?? '') !== '' && claimsOf(pod).includes(name))),
     };
   },
-  plan: planClaim,
-  life: CLAIM_STATES,
+  plan: planVolumeClaim,
+  life: VOLUME_CLAIM_STATES,
   perform: {
     async protectClaim(_, { object, write }) {
       await write([patch(object, { metadata: { finalizers: [CLAIM_PROTECTION] } })]);
@@ -260,7 +268,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       await write([patch(object, { metadata: { annotations } })]);
     },
     async provision({ node, storageClass }, { object, write, note }) {
-      const volume = volumeOf(object, node, storageClass);
+      const volume = buildLocalPathVolume(object, node, storageClass);
       await write([{ verb: 'create', resource: PERSISTENT_VOLUMES, object: volume }]);
       const message = `Successfully provisioned volume ${volume.metadata.name}`;
       note({ type: 'Normal', reason: 'ProvisioningSucceeded', message });
@@ -271,7 +279,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       const what = `volume for claim "${objectKey(object)}"`;
       recordEvent('Normal', 'Provisioning', `the driver ${storageClass.provisioner} on ${node} is asked for a ${what}`);
       try {
-        const volume = await createVolume(context, { claim: object, storageClass, node });
+        const volume = await provisionCsiVolume(context, { claim: object, storageClass, node });
         await write([{ verb: 'create', resource: PERSISTENT_VOLUMES, object: volume }]);
         recordEvent('Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${volume.metadata.name}`);
       } catch (error) {
@@ -280,9 +288,10 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
         if (!isApiError(error)) recordEvent('Warning', 'ProvisioningFailed', why);
         const chosen = object.metadata.annotations?.[SELECTED_NODE];
         const isTied =
-          chosen !== undefined && Object.keys(topologyOf(context, storageClass.provisioner, chosen)).length > 0;
+          chosen !== undefined &&
+          Object.keys(nodeTopologyRequirements(context, storageClass.provisioner, chosen)).length > 0;
         // Another node may have capacity, so let the scheduler choose again.
-        if (isExhausted(error) && isTied)
+        if (isResourceExhausted(error) && isTied)
           await write([patch(object, { metadata: { annotations: { [SELECTED_NODE]: null } } })]);
         throw error;
       }
@@ -294,7 +303,7 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
         volumeId: volumeHandle,
         capacityRange: { requiredBytes: quantityValue(parseQuantity(size)) },
         volumeCapability: capabilityOnNode(context.informers, { node, driver }, capabilityOf(volume)),
-        secrets: await secretOf(context, controllerExpandSecretRef),
+        secrets: await readCsiSecret(context, controllerExpandSecretRef),
       };
       try {
         const answer = await callDriver(context, { node, driver, method: 'ControllerExpandVolume', request });
@@ -326,10 +335,10 @@ export const volumeClaims = defineController<PersistentVolumeClaim, ClaimFacts, 
       const isOurChoice = (object.spec?.volumeName ?? '') === '';
       // Only a claim whose volume was provisioned keeps the node that the scheduler chose.
       const wasThere =
-        volume.spec?.claimRef === undefined || BOUND_BY_CONTROLLER in (volume.metadata.annotations ?? {});
+        volume.spec?.claimRef === undefined || BOUND_BY_CONTROLLER_ANNOTATION in (volume.metadata.annotations ?? {});
       const annotations = {
         [BIND_COMPLETED]: 'yes',
-        ...(isOurChoice && { [BOUND_BY_CONTROLLER]: 'yes' }),
+        ...(isOurChoice && { [BOUND_BY_CONTROLLER_ANNOTATION]: 'yes' }),
         ...(wasThere && SELECTED_NODE in (object.metadata.annotations ?? {}) && { [SELECTED_NODE]: null }),
       };
       await write([patch(object, { metadata: { annotations }, spec: { volumeName: volume.metadata.name } })]);
@@ -341,7 +350,7 @@ function claimed(volume: PersistentVolume, claim: PersistentVolumeClaim): Persis
   const { namespace = '', name = '', uid = '', resourceVersion = '' } = claim.metadata;
   const claimRef = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion };
   const annotations = { ...volume.metadata.annotations };
-  if (volume.spec?.claimRef === undefined) annotations[BOUND_BY_CONTROLLER] = 'yes';
+  if (volume.spec?.claimRef === undefined) annotations[BOUND_BY_CONTROLLER_ANNOTATION] = 'yes';
   return { ...volume, metadata: { ...volume.metadata, annotations }, spec: { ...volume.spec, claimRef } };
 }
 
@@ -352,7 +361,7 @@ function patch({ metadata }: PersistentVolumeClaim, change: { metadata: object; 
   return { verb: 'patch', resource: VOLUME_CLAIMS, namespace, name, patch: { type: 'strategic', body } };
 }
 
-function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNullable<ClaimFacts['maker']> {
+function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNullable<VolumeClaimInput['maker']> {
   const { metadata, spec } = claim;
   const preferred = metadata.annotations?.[SELECTED_NODE];
   if ((spec?.volumeName ?? '') === '') {
@@ -360,18 +369,18 @@ function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNulla
     const { provisioner: driver, allowedTopologies: allowed } = storageClass ?? {};
     if (driver === undefined || driver === LOCAL_PATH || driver === NO_PROVISIONER) return {};
     const sidecar = 'csi-provisioner';
-    return { create: makerOf(informers, { driver, ability: 'create', sidecar, preferred, allowed }) };
+    return { create: chooseCsiDriverNode(informers, { driver, ability: 'create', sidecar, preferred, allowed }) };
   }
   const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, spec?.volumeName ?? '');
   const driver = volume?.spec?.csi?.driver;
   if (driver === undefined || driver === LOCAL_PATH) return {};
-  return { expand: makerOf(informers, { driver, ability: 'expand', sidecar: 'csi-resizer', volume }) };
+  return { expand: chooseCsiDriverNode(informers, { driver, ability: 'expand', sidecar: 'csi-resizer', volume }) };
 }
 
 /** Wakes the unbound claims when a CSI driver appears, since they may have been waiting for it. */
-function byDrivers(): Wake {
+function byDrivers(): WakeSource {
   return (informers, wake) => {
-    followDrivers(informers, () => wakeUnbound(informers, wake));
+    watchCsiDrivers(informers, () => wakeUnbound(informers, wake));
   };
 }
 
@@ -381,7 +390,7 @@ function wakeUnbound(informers: Informers, wake: (key: string) => void): void {
 }
 
 /** Wakes claims when a volume changes. An available volume wakes all unbound claims. */
-function byVolumes(): Wake {
+function byVolumes(): WakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).onChange((_, volume, previous) => {
       for (const { spec } of [volume, previous ?? volume])
@@ -391,7 +400,7 @@ function byVolumes(): Wake {
   };
 }
 
-function byClasses(): Wake {
+function byClasses(): WakeSource {
   return (informers, wake) => {
     informers.whole(STORAGE_CLASSES).onChange(() => wakeUnbound(informers, wake));
   };
@@ -401,11 +410,11 @@ function byClasses(): Wake {
  * Wakes claims when data sources change. A claim waits until its data source exists, and a deleted claim waits until
  * its clones are created.
  */
-function bySources(): Wake {
+function bySources(): WakeSource {
   return (informers, wake) => {
     const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
     const wakeCopies = (of: 'claim' | 'snapshot', namespace: string, name: string): void => {
-      for (const claim of claims.byIndex(VOLUME_SOURCE, `${of}/${namespace}/${name}`)) wake(objectKey(claim));
+      for (const claim of claims.byIndex(VOLUME_SOURCE_INDEX, `${of}/${namespace}/${name}`)) wake(objectKey(claim));
     };
     claims.onChange((type, claim, previous) => {
       const { namespace = '', name = '' } = claim.metadata;
@@ -427,7 +436,7 @@ function bySources(): Wake {
  * Wakes a Pod's claims. The deletion of the last Pod releases a terminating claim, and a claim that waits for its Pod
  * reports that Pod's name.
  */
-function byPods(): Wake {
+function byPods(): WakeSource {
   const isUnschedulable = ({ status }: Pod) => findCondition(status?.conditions, 'PodScheduled')?.status === 'False';
   return (informers, wake) => {
     informers.pods.onChange((type, pod, previous) => {

@@ -5,16 +5,16 @@
 import test from 'ava';
 
 import {
-  limited,
-  remembered,
-  type Memory,
-  concluded,
-  decide,
-  NO_MEMORY,
-  type AutoscalerFacts,
-  type Decision,
+  limitScalingRate,
+  recordScaleChange,
+  type ScalingHistory,
+  completeScalingDecision,
+  decideScaling,
+  EMPTY_SCALING_HISTORY,
+  type AutoscalerInput,
+  type ScalingDecision,
 } from '#actors/autoscaler/plan.ts';
-import type { Reading } from '#actors/autoscaler/metrics.ts';
+import type { MetricReading } from '#actors/autoscaler/metrics.ts';
 import type { HorizontalPodAutoscalerSpec, MetricSpec } from '#src/api/objects/autoscaling-v2.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
@@ -40,7 +40,7 @@ const pods = (states: readonly PodState[]): Pod[] =>
     },
   })) as Pod[];
 
-const readings = (states: readonly PodState[]): Reading => ({
+const readings = (states: readonly PodState[]): MetricReading => ({
   pods: new Map(
     states.flatMap(({ used }, i) =>
       used === undefined ? [] : [[`web-${i}`, { value: used, atMs: NOW - 1000, windowMs: 15_000 }]],
@@ -55,11 +55,11 @@ const cpu = (averageUtilization: number): MetricSpec => ({
 
 function look(
   states: readonly PodState[],
-  more: Partial<AutoscalerFacts> & { spec?: Partial<HorizontalPodAutoscalerSpec> } = {},
-): Decision {
+  more: Partial<AutoscalerInput> & { spec?: Partial<HorizontalPodAutoscalerSpec> } = {},
+): ScalingDecision {
   const { spec, ...facts } = more;
   const metrics = spec?.metrics ?? [cpu(50)];
-  return decide({
+  return decideScaling({
     autoscaler: {
       metadata: { name: 'web', namespace: 'shop' },
       spec: { scaleTargetRef: { kind: 'Deployment', name: 'web' }, minReplicas: 1, maxReplicas: 100, metrics, ...spec },
@@ -68,14 +68,14 @@ function look(
     pods: pods(states),
     readings: metrics.map(() => readings(states)),
     rivals: ['shop/web'],
-    memory: NO_MEMORY,
+    memory: EMPTY_SCALING_HISTORY,
     nowMs: NOW,
     ...facts,
   });
 }
 
-const wanted = (decision: Decision): number | undefined => decision.rescale?.to;
-const conditionOf = ({ status }: Pick<Decision, 'status'>, type: string): string => {
+const wanted = (decision: ScalingDecision): number | undefined => decision.rescale?.to;
+const conditionOf = ({ status }: Pick<ScalingDecision, 'status'>, type: string): string => {
   const found = status.conditions?.find((one) => one.type === type);
   return `${found?.status} ${found?.reason}: ${found?.message}`;
 };
@@ -88,12 +88,12 @@ test('an HPA doubles the Pods at twice the target, halves them at half the targe
   t.is(wanted(look(many(10, { used: 112 }))), 12);
 });
 
-const longAgo: Memory = { recommendations: [{ atMs: NOW - 301_000, replicas: 9 }], changes: [] };
+const longAgo: ScalingHistory = { recommendations: [{ atMs: NOW - 301_000, replicas: 9 }], changes: [] };
 
 test("an HPA's status and Events report the measured metrics and the rescale", (t) => {
   const decision = look(many(1, { used: 500 }));
   t.like(decision.rescale, { from: 1, to: 4 });
-  const done = concluded(decision, NOW);
+  const done = completeScalingDecision(decision, NOW);
   t.is(
     done.notes.map(({ type, reason, message }) => `${type} ${reason} ${message}`).join(),
     'Normal SuccessfulRescale New size: 4; reason: cpu resource utilization (percentage of request) above target',
@@ -114,7 +114,7 @@ test("an HPA's status and Events report the measured metrics and the rescale", (
     conditionOf(done, 'ScalingLimited'),
     'True ScaleUpLimit: the desired replica count is increasing faster than the maximum scale rate',
   );
-  const refused = concluded(decision, NOW, 'it is locked');
+  const refused = completeScalingDecision(decision, NOW, 'it is locked');
   t.is(
     refused.notes[0]?.message,
     'New size: 4; reason: cpu resource utilization (percentage of request) above target; error: it is locked',
@@ -202,12 +202,12 @@ test('an HPA with several metrics uses the largest replica count, and does not s
   };
   const spec = { metrics: [cpu(50), requests] };
   const states = many(4, { used: 50 });
-  const busy: Reading = {
+  const busy: MetricReading = {
     pods: new Map(states.map((_, i) => [`web-${i}`, { value: 2_000_000, atMs: NOW, windowMs: 1 }])),
   };
   const grown = look(states, { spec, readings: [readings(states), busy] });
   t.like(grown.rescale, { to: 8, reason: 'pods metric requests above target' });
-  const failing: Reading = { error: 'no custom metrics API (custom.metrics.k8s.io) registered' };
+  const failing: MetricReading = { error: 'no custom metrics API (custom.metrics.k8s.io) registered' };
   t.is(wanted(look(states, { spec, memory: longAgo, readings: [readings(states), failing] })), undefined);
   const rising = many(4, { used: 200 });
   t.is(wanted(look(rising, { spec, readings: [readings(rising), failing] })), 8);
@@ -244,17 +244,17 @@ test('an HPA scales on the ContainerResource metric of a single container', (t) 
   t.is(decision.status.currentMetrics?.[0]?.containerResource?.current.averageValue, '100Mi');
 });
 
-const BASE = { min: 1, max: 100, memory: NO_MEMORY, nowMs: NOW };
+const BASE = { min: 1, max: 100, memory: EMPTY_SCALING_HISTORY, nowMs: NOW };
 
 test('an HPA scales down only to the highest recommendation of the last five minutes', (t) => {
-  const memory: Memory = {
+  const memory: ScalingHistory = {
     changes: [],
     recommendations: [
       { atMs: NOW - 200_000, replicas: 7 },
       { atMs: NOW - 400_000, replicas: 10 },
     ],
   };
-  const held = limited({ ...BASE, wanted: 2, current: 10, memory, behavior: undefined });
+  const held = limitScalingRate({ ...BASE, wanted: 2, current: 10, memory, behavior: undefined });
   t.is(held.replicas, 7);
   t.is(held.able.reason, 'ScaleDownStabilized');
 });
@@ -265,23 +265,23 @@ test('HPA scaleDown policies from the Kubernetes documentation remove 10% or fou
     { type: 'Percent', value: 10, periodSeconds: 60 },
   ];
   const behavior = { scaleDown: { stabilizationWindowSeconds: 0, selectPolicy: 'Max', policies } };
-  let memory = NO_MEMORY;
+  let memory = EMPTY_SCALING_HISTORY;
   let current = 80;
   const steps: number[] = [];
   for (let minute = 0; minute < 8; minute += 1) {
     const nowMs = NOW + minute * 61_000;
-    const next = limited({ ...BASE, wanted: 10, current, memory, nowMs, behavior });
+    const next = limitScalingRate({ ...BASE, wanted: 10, current, memory, nowMs, behavior });
     // Within the same minute nothing more is allowed.
-    const again = limited({
+    const again = limitScalingRate({
       ...BASE,
       wanted: 10,
       current: next.replicas,
       nowMs: nowMs + 1000,
       behavior,
-      memory: remembered(next.memory, next.replicas - current, nowMs),
+      memory: recordScaleChange(next.memory, next.replicas - current, nowMs),
     });
     t.is(again.replicas, next.replicas);
-    memory = remembered(next.memory, next.replicas - current, nowMs);
+    memory = recordScaleChange(next.memory, next.replicas - current, nowMs);
     current = next.replicas;
     steps.push(current);
   }
@@ -296,8 +296,8 @@ test('HPA scaleUp honors selectPolicy Max, Min and Disabled, and the stabilizati
       { type: 'Percent', value: 100, periodSeconds: 15 },
     ],
   };
-  const up = (scaleUp: object, memory = NO_MEMORY) =>
-    limited({ ...BASE, wanted: 50, current: 10, memory, behavior: { scaleUp } });
+  const up = (scaleUp: object, memory = EMPTY_SCALING_HISTORY) =>
+    limitScalingRate({ ...BASE, wanted: 50, current: 10, memory, behavior: { scaleUp } });
   t.is(up({ ...rules, selectPolicy: 'Max' }).replicas, 20);
   t.is(up({ ...rules, selectPolicy: 'Min' }).replicas, 12);
   t.is(up({ ...rules, selectPolicy: 'Disabled' }).replicas, 10);

@@ -1,8 +1,8 @@
 /** Tests the DaemonSet planner as a pure function: which Pods it creates and deletes on which nodes. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { planDaemonSet, type DaemonSetFacts, type DaemonSetPlan } from '#actors/daemonset/daemon-sets.ts';
-import { podOf, targetOf } from '#actors/daemonset/pod.ts';
+import { planDaemonSet, type DaemonSetInput, type DaemonSetPlan } from '#actors/daemonset/daemon-sets.ts';
+import { buildDaemonPod, targetNodeNameOf } from '#actors/daemonset/pod.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, DaemonSet, DaemonSetSpec } from '#src/api/objects/workloads.ts';
@@ -38,7 +38,7 @@ function pod(
   more: { phase?: string; ready?: boolean; age?: number; ends?: number } = {},
 ): Pod {
   const { phase = 'Running', ready = true, age = 1000, ends = 0 } = more;
-  const made = podOf(set, hashOf(revisionOf(set)), { node: on, earlierEnds: ends });
+  const made = buildDaemonPod(set, hashOf(revisionOf(set)), { node: on, earlierEnds: ends });
   const name = `${on}-${set.spec?.template.spec?.containers[0]?.image}`;
   return {
     ...made,
@@ -48,7 +48,7 @@ function pod(
   };
 }
 
-const plan = (facts: Omit<DaemonSetFacts, 'isTaken'>): DaemonSetPlan =>
+const plan = (facts: Omit<DaemonSetInput, 'isTaken'>): DaemonSetPlan =>
   planDaemonSet({ isTaken, ...facts }, { nowMs: NOW_MS });
 
 /** Formats a plan's intents: `-` marks a Pod to delete, and `+` a node that gets a Pod. */
@@ -74,8 +74,8 @@ test("a DaemonSet's Pod is pinned to its node regardless of the template's affin
   const own = { key: 'mine', operator: 'Exists' };
   const set = daemonSet({}, { affinity, hostNetwork: true, tolerations: [forAWhile, own] });
   set.metadata.annotations = { 'deprecated.daemonset.template.generation': '3' };
-  const made = podOf(set, 'h', { node: 'n1', earlierEnds: 0 });
-  t.is(targetOf(made), 'n1');
+  const made = buildDaemonPod(set, 'h', { node: 'n1', earlierEnds: 0 });
+  t.is(targetNodeNameOf(made), 'n1');
   t.deepEqual(made.metadata.labels, { app: 'd', 'controller-revision-hash': 'h', 'pod-template-generation': '3' });
   t.deepEqual(
     made.spec?.tolerations?.map(({ key, effect, tolerationSeconds }) =>

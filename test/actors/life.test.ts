@@ -1,18 +1,18 @@
 /** Tests which state transitions the lifecycles of objects allow and which are impossible. */
 import { deploymentMachine } from '#actors/deployment/life.ts';
-import { INDEX_STATES, jobMachine } from '#actors/job/life.ts';
+import { JOB_INDEX_STATES, jobMachine } from '#actors/job/life.ts';
 import test from 'ava';
 import type { AnyStateMachine } from 'xstate';
 import { DAEMON_SET_STATES } from '#actors/daemonset/daemon-sets.ts';
-import { lifeOf, type StateTable } from '#actors/life.ts';
+import { buildLifecycle, type StateTable } from '#actors/life.ts';
 import { NAMESPACE_STATES } from '#actors/namespace/life.ts';
-import { VOLUME_STATES } from '#actors/persistent-volume/life.ts';
+import { PERSISTENT_VOLUME_STATES } from '#actors/persistent-volume/life.ts';
 import { replicaSetMachine } from '#actors/replicaset/life.ts';
 import { DEVICE_CLAIM_STATES } from '#actors/resource-claim/resource-claims.ts';
 import { SIGNING_REQUEST_STATES } from '#actors/signing-request/signing-requests.ts';
 import { ORDINAL_STATES, STATEFUL_SET_STATES } from '#actors/statefulset/life.ts';
 import { ATTACHMENT_STATES } from '#actors/volume-attachment/plan.ts';
-import { CLAIM_STATES } from '#actors/volume-claim/life.ts';
+import { VOLUME_CLAIM_STATES } from '#actors/volume-claim/life.ts';
 
 /** The irreversible transitions of each kind, as pairs of a source state and a target state. */
 const FOR_GOOD: readonly [string, AnyStateMachine | StateTable, ...(readonly [string, string])[]][] = [
@@ -22,10 +22,10 @@ const FOR_GOOD: readonly [string, AnyStateMachine | StateTable, ...(readonly [st
   ['stateful set', STATEFUL_SET_STATES, ['updating', 'ending']],
   ['ordinal', ORDINAL_STATES, ['present', 'ended'], ['ended', 'ending'], ['present', 'ending']],
   ['job', jobMachine, ['running', 'ending'], ['suspended', 'expiring'], ['claiming', 'idle']],
-  ['index', INDEX_STATES, ['running', 'succeeded'], ['retrying', 'succeeded'], ['retrying', 'failed']],
+  ['index', JOB_INDEX_STATES, ['running', 'succeeded'], ['retrying', 'succeeded'], ['retrying', 'failed']],
   ['namespace', NAMESPACE_STATES, ['active', 'emptying'], ['waiting', 'finalized']],
-  ['claim', CLAIM_STATES, ['pending', 'bound'], ['waitingForPod', 'lost'], ['bound', 'ending']],
-  ['volume', VOLUME_STATES, ['bound', 'ending'], ['available', 'ending']],
+  ['claim', VOLUME_CLAIM_STATES, ['pending', 'bound'], ['waitingForPod', 'lost'], ['bound', 'ending']],
+  ['volume', PERSISTENT_VOLUME_STATES, ['bound', 'ending'], ['available', 'ending']],
   ['device claim', DEVICE_CLAIM_STATES, ['allocated', 'ending']],
   ['attachment', ATTACHMENT_STATES, ['attaching', 'detaching'], ['settled', 'detached']],
   [
@@ -38,7 +38,7 @@ const FOR_GOOD: readonly [string, AnyStateMachine | StateTable, ...(readonly [st
 ];
 
 for (const [kind, source, ...pairs] of FOR_GOOD) {
-  const life = lifeOf(source);
+  const life = buildLifecycle(source);
   for (const [from, to] of pairs) {
     test(`${kind}: the state ${to} can follow ${from}, but not the reverse`, (t) => {
       t.true(life.canFollow(from, to));
@@ -49,7 +49,7 @@ for (const [kind, source, ...pairs] of FOR_GOOD) {
 
 for (const [kind, source] of FOR_GOOD) {
   test(`${kind}: every state is reachable from the first state`, (t) => {
-    const life = lifeOf(source);
+    const life = buildLifecycle(source);
     const [first = ''] = [...life.states.keys()];
     t.deepEqual(
       [...life.states.keys()].filter((name) => !life.canFollow(first, name)),
@@ -59,7 +59,10 @@ for (const [kind, source] of FOR_GOOD) {
 }
 
 test('in a state table without `next`, any state may follow any other', (t) => {
-  const { machine, states, canFollow } = lifeOf({ acting: { waitsFor: 'an answer' }, settled: { isSettled: true } });
+  const { machine, states, canFollow } = buildLifecycle({
+    acting: { waitsFor: 'an answer' },
+    settled: { isSettled: true },
+  });
   t.is(machine, undefined);
   t.deepEqual([...states.keys()], ['acting', 'settled']);
   t.true(canFollow('settled', 'acting') && canFollow('acting', 'settled'));

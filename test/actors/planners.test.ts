@@ -1,14 +1,14 @@
 /** Table-driven and property tests of the planners' calculations: rollout sizes, Pod rankings and statuses. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { fenceposts, proportionalScale } from '#actors/deployment/sizes.ts';
+import { proportionalScale, resolveRollingUpdateLimits } from '#actors/deployment/sizes.ts';
 import { planDeployment } from '#actors/deployment/plan.ts';
-import { planStatus } from '#actors/deployment/status.ts';
+import { planDeploymentStatus } from '#actors/deployment/status.ts';
 import { templateHash } from '#actors/deployment/template-hash.ts';
-import { planNode, toleratedMs, type NodeInput } from '#actors/node/plan.ts';
-import { evictionIntervalMs, zoneOf, type ZoneState } from '#actors/node/nodes.ts';
+import { planNode, taintTolerationMs, type NodeInput } from '#actors/node/plan.ts';
+import { computeZoneState, evictionIntervalMs, type ZoneState } from '#actors/node/nodes.ts';
 import { planReplicaSet } from '#actors/replicaset/plan.ts';
-import { rankForDeletion } from '#actors/replicaset/ranking.ts';
+import { rankPodsForDeletion } from '#actors/replicaset/ranking.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -70,7 +70,7 @@ const posts: [number, DeploymentStrategy, { maxSurge: number; maxUnavailable: nu
 ];
 for (const [replicas, strategy, want] of posts) {
   test(`fenceposts resolves maxSurge and maxUnavailable for ${replicas} replicas with ${JSON.stringify(strategy.rollingUpdate ?? 'defaults')}`, (t) => {
-    t.deepEqual(fenceposts(deployment(replicas, strategy)), want);
+    t.deepEqual(resolveRollingUpdateLimits(deployment(replicas, strategy)), want);
   });
 }
 
@@ -207,7 +207,7 @@ test('property: a Deployment rollout finishes and never exceeds maxUnavailable o
       }),
       (replicas, maxSurge, maxUnavailable, moves) => {
         const object = deployment(replicas, rolling(maxSurge, maxUnavailable));
-        const bounds = fenceposts(object);
+        const bounds = resolveRollingUpdateLimits(object);
         const world: World = {
           sets: new Map([['old', set('old', replicas)]]),
           ready: new Map([['old', { ready: replicas, unready: 0 }]]),
@@ -287,11 +287,14 @@ const rankings: [string, Pod, Pod][] = [
   ['younger', pod('b', { age: 10 }), pod('a')],
 ];
 for (const [title, first, second] of rankings) {
-  test(`rankForDeletion puts first: ${title}`, (t) => t.is(rankForDeletion([second, first], NOW_MS)[0], first));
+  test(`rankForDeletion puts first: ${title}`, (t) => t.is(rankPodsForDeletion([second, first], NOW_MS)[0], first));
 }
 
 test('among otherwise equal Pods, rankForDeletion puts those that share a node first', (t) => {
-  const order = rankForDeletion([pod('a', { node: 'n1' }), pod('b', { node: 'n2' }), pod('c', { node: 'n2' })], NOW_MS);
+  const order = rankPodsForDeletion(
+    [pod('a', { node: 'n1' }), pod('b', { node: 'n2' }), pod('c', { node: 'n2' })],
+    NOW_MS,
+  );
   t.deepEqual(
     order.map(({ metadata }) => metadata.name),
     ['b', 'c', 'a'],
@@ -338,7 +341,7 @@ test("a Deployment's progress deadline counts from the last progress, and Progre
       },
     ],
   };
-  const at = (nowMs: number) => planStatus({ deployment: object, replicaSets: [set('new', 2, 0)], nowMs });
+  const at = (nowMs: number) => planDeploymentStatus({ deployment: object, replicaSets: [set('new', 2, 0)], nowMs });
   object.status.replicas = 2;
   object.status.updatedReplicas = 2;
   t.is(at(NOW_MS).deadlineInMs, 1_000);
@@ -373,7 +376,7 @@ const tolerations: [string, object[], number | undefined][] = [
   ['another key', [{ key: 'other', operator: 'Exists' }], 0],
 ];
 for (const [title, list, want] of tolerations) {
-  test(`tolerated: ${title}`, (t) => t.is(toleratedMs(list as never, [taint], 1_234), want));
+  test(`tolerated: ${title}`, (t) => t.is(taintTolerationMs(list as never, [taint], 1_234), want));
 }
 
 test('a node that never reported gets NodeStatusNeverUpdated conditions, then loses its Pods unless all nodes are unresponsive', (t) => {
@@ -491,7 +494,7 @@ const zones: [string, boolean[], ZoneState, number | undefined][] = [
 ];
 for (const [title, isHealthy, state, intervalMs] of zones) {
   test(`a zone's state and eviction interval follow the health of its nodes: ${title}`, (t) => {
-    const zone = zoneOf(isHealthy);
+    const zone = computeZoneState(isHealthy);
     t.is(zone.state, state);
     t.is(evictionIntervalMs(zone), intervalMs);
   });

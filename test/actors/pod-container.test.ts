@@ -5,27 +5,27 @@
 import test from 'ava';
 import { transition, type AnyMachineSnapshot, type AnyStateMachine } from 'xstate';
 import {
-  BACKOFF_FIRST_MS,
-  BACKOFF_MAX_MS,
-  BACKOFF_RESET_MS,
+  CRASH_BACKOFF_FIRST_MS,
+  CRASH_BACKOFF_MAX_MS,
+  CRASH_BACKOFF_RESET_MS,
   containerMachine,
   containerStepper,
-  deriveContainer,
+  deriveContainerState,
   type ContainerContext,
   type ContainerEvent,
   type ContainerObservation,
 } from '#actors/container/container.ts';
 import { mayRestart, type RestartPolicy } from '#actors/container/outcome.ts';
 import {
-  derivePod,
-  entryIntents,
+  derivePodState,
+  podEntryIntents,
   podMachine,
   podStepper,
   type PodEvent,
   type PodObservation,
 } from '#actors/pod/pod.ts';
-import type { MachineState, Stepper } from '#actors/container/stepper.ts';
-import type { Intent } from '#actors/plan.ts';
+import type { MachineState, PureStepper } from '#actors/container/stepper.ts';
+import type { ActorIntent } from '#actors/plan.ts';
 
 const policies: RestartPolicy[] = ['Always', 'OnFailure', 'Never'];
 const spec = (restartPolicy: RestartPolicy) => ({ name: 'c', restartPolicy });
@@ -47,7 +47,7 @@ function live(
   policy: RestartPolicy,
   events: ContainerEvent[],
 ): { state: MachineState<ContainerContext>; intents: object[] } {
-  let state = deriveContainer(spec(policy), { state: 'absent' });
+  let state = deriveContainerState(spec(policy), { state: 'absent' });
   const intents: object[] = [];
   for (const event of events) {
     const step = containerStepper.step(state, event);
@@ -75,7 +75,7 @@ for (const policy of policies) {
       const lives = mayRestart({ restartPolicy: policy }, exitCode) ? 8 : 1;
       for (let attempt = 0; attempt < lives; attempt += 1) {
         const ended = live(policy, crashes(attempt + 1, exitCode)).state;
-        const seen = deriveContainer(spec(policy), exited(attempt, exitCode));
+        const seen = deriveContainerState(spec(policy), exited(attempt, exitCode));
         t.is(ended.value, seen.value);
         t.deepEqual(ended.context, seen.context, `attempt ${attempt}`);
         if (ended.value !== 'backoff') continue;
@@ -84,7 +84,7 @@ for (const policy of policies) {
           { type: 'TIMER.backoff' },
           { type: 'STARTED', atMs: 1000 },
         ]);
-        t.deepEqual(again.state, deriveContainer(spec(policy), running(attempt + 1)));
+        t.deepEqual(again.state, deriveContainerState(spec(policy), running(attempt + 1)));
       }
     });
   }
@@ -95,7 +95,7 @@ test('container: the first restart is immediate, and the backoff then doubles fr
   const waits = intents
     .filter((i) => (i as { kind: string }).kind === 'timer')
     .map((i) => (i as { delayMs: number }).delayMs);
-  t.deepEqual(waits, [0, 10_000, 20_000, 40_000, 80_000, 160_000, BACKOFF_MAX_MS, BACKOFF_MAX_MS]);
+  t.deepEqual(waits, [0, 10_000, 20_000, 40_000, 80_000, 160_000, CRASH_BACKOFF_MAX_MS, CRASH_BACKOFF_MAX_MS]);
 });
 
 test('container: the restart backoff resets after ten minutes of running', (t) => {
@@ -103,10 +103,10 @@ test('container: the restart backoff resets after ten minutes of running', (t) =
     ...crashes(5, 1),
     { type: 'TIMER.backoff' },
     { type: 'STARTED', atMs: 1000 },
-    { type: 'EXITED', exitCode: 1, atMs: 1000 + BACKOFF_RESET_MS },
+    { type: 'EXITED', exitCode: 1, atMs: 1000 + CRASH_BACKOFF_RESET_MS },
   ]);
   t.like(state, { value: 'backoff', context: { attempt: 5, backoffMs: 0 } });
-  t.deepEqual(deriveContainer(spec('Always'), exited(5, 1, BACKOFF_RESET_MS)), state);
+  t.deepEqual(deriveContainerState(spec('Always'), exited(5, 1, CRASH_BACKOFF_RESET_MS)), state);
 });
 
 test('container: a failed image pull is retried with backoff without counting as a restart', (t) => {
@@ -115,16 +115,16 @@ test('container: a failed image pull is retried with backoff without counting as
   t.like(state, { value: 'failing', context: { attempt: 0, reason: 'ErrImagePull' } });
   t.deepEqual(intents, [
     { kind: 'run', attempt: 0 },
-    { kind: 'timer', name: 'backoff', delayMs: BACKOFF_FIRST_MS },
+    { kind: 'timer', name: 'backoff', delayMs: CRASH_BACKOFF_FIRST_MS },
     { kind: 'run', attempt: 0 },
-    { kind: 'timer', name: 'backoff', delayMs: 2 * BACKOFF_FIRST_MS },
+    { kind: 'timer', name: 'backoff', delayMs: 2 * CRASH_BACKOFF_FIRST_MS },
   ]);
 });
 
 test('container: STOP leads from every state to done, and nothing restarts afterwards', (t) => {
   const restful = ['waiting', 'backoff', 'failing'];
   for (const value of ['waiting', 'creating', 'running', 'killing', 'backoff', 'failing', 'stopping', 'done']) {
-    const base = deriveContainer(spec('Always'), running(2));
+    const base = deriveContainerState(spec('Always'), running(2));
     const stopped = containerStepper.step({ ...base, value }, { type: 'STOP' }).state;
     t.is(stopped.value, restful.includes(value) || value === 'done' ? 'done' : 'stopping', value);
     const over = containerStepper.step(stopped, { type: 'EXITED', exitCode: 1, atMs: 2000 });
@@ -169,24 +169,24 @@ const podRows: [from: PodObservation, event: PodEvent, then: PodObservation][] =
 ];
 
 for (const [from, event, then] of podRows) {
-  const begun = derivePod(from);
+  const begun = derivePodState(from);
   test(`pod: ${event.type} in the state ${begun.value} gives the same state and intents as derivePod`, (t) => {
     const { state, intents } = podStepper.step(begun, event);
-    const derived = derivePod(then);
+    const derived = derivePodState(then);
     t.is(state.value, derived.value);
-    t.deepEqual(intents, entryIntents(derived));
+    t.deepEqual(intents, podEntryIntents(derived));
     if (derived.value === 'lost') t.deepEqual(state.context, derived.context);
   });
 }
 
 test('pod: a failed preparation is retried with a growing backoff, and derivePod starts it immediately', (t) => {
-  let state = derivePod(nothing);
+  let state = derivePodState(nothing);
   const delays: number[] = [];
   for (let i = 0; i < 9; i += 1) {
     const failed = podStepper.step(state, { type: 'FAILED' });
     for (const intent of failed.intents) if (intent.kind === 'timer') delays.push(intent.delayMs);
     const again = podStepper.step(failed.state, { type: 'TIMER.retry' });
-    t.deepEqual(again.intents, entryIntents(derivePod(nothing)));
+    t.deepEqual(again.intents, podEntryIntents(derivePodState(nothing)));
     state = again.state;
   }
   t.deepEqual(delays, [1000, 2000, 4000, 8000, 16_000, 32_000, 60_000, 60_000, 60_000]);
@@ -213,7 +213,7 @@ test('pod: no event leads out of termination back to an earlier state', (t) => {
       );
 });
 
-type AnyStepper = Stepper<object, { type: string }, Intent>;
+type AnyStepper = PureStepper<object, { type: string }, ActorIntent>;
 
 test("the Pod and container steppers return the same result as xstate's own transition function", (t) => {
   const events = [

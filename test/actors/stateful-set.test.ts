@@ -5,9 +5,9 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import type { StatefulSetPlan } from '#actors/statefulset/facts.ts';
-import { claimOwners, ordinalOf } from '#actors/statefulset/identity.ts';
+import { desiredClaimOwners, podOrdinalOf } from '#actors/statefulset/identity.ts';
 import { planStatefulSet } from '#actors/statefulset/plan.ts';
-import { planRevisions, surplusRevisions, templateOf } from '#actors/revisions.ts';
+import { planRevisions, podTemplateOfRevision, surplusRevisions } from '#actors/revisions.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, StatefulSet, StatefulSetSpec } from '#src/api/objects/workloads.ts';
@@ -81,7 +81,7 @@ class World {
   all(isReady: boolean, ordinals?: readonly number[]): void {
     this.pods = this.pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
     for (const pod of this.pods) {
-      if (ordinals?.includes(ordinalOf(this.set, pod) ?? -1) === false) continue;
+      if (ordinals?.includes(podOrdinalOf(this.set, pod) ?? -1) === false) continue;
       const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }];
       pod.status = { phase: 'Running', conditions };
     }
@@ -106,7 +106,7 @@ function grown(spec: Partial<StatefulSetSpec> = {}): World {
 
 test("ordinalOf accepts only Pod names made of the StatefulSet's name and a canonical ordinal", (t) => {
   const ordinals = ['db-0', 'db-12', 'db-01', 'db-', 'db-x', 'other-1', 'db-1-2'].map((name) =>
-    ordinalOf(setOf(), { metadata: { name } } as Pod),
+    podOrdinalOf(setOf(), { metadata: { name } } as Pod),
   );
   t.deepEqual(ordinals, [0, 12, undefined, undefined, undefined, undefined, undefined]);
 });
@@ -189,7 +189,7 @@ test("claimOwners follows the StatefulSet's retention policy, and leaves a claim
     const ownerReferences = owned.map((one) =>
       controllerReference({ apiVersion: 'v1', kind: one.kind, metadata: one }),
     );
-    return claimOwners(policy, { metadata: { ownerReferences } }, { pod, isSurplus })?.map(({ uid }) => uid);
+    return desiredClaimOwners(policy, { metadata: { ownerReferences } }, { pod, isSurplus })?.map(({ uid }) => uid);
   };
   const ofSet = { kind: 'StatefulSet', uid: 's', name: 'db' };
   const ofPod = { kind: 'Pod', uid: 'p', name: 'db-2' };
@@ -217,7 +217,7 @@ test('planRevisions handles a new template, a known template, a rollback and a n
     return intent.revision;
   };
   const one = made(plan('one', []));
-  t.deepEqual(templateOf(one), template('one'));
+  t.deepEqual(podTemplateOfRevision(one), template('one'));
   t.is(plan('one', [one]).newest, one);
   const containers = [{ name: 'c', image: 'one', resources: {} }];
   const fuller = {

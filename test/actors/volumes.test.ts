@@ -3,8 +3,8 @@
  * healthy cluster.
  */
 import test from 'ava';
-import { planVolume, RECLAIM_AFTER_MS } from '#actors/persistent-volume/plan.ts';
-import { planClaim, type ClaimFacts } from '#actors/volume-claim/volume-claims.ts';
+import { planPersistentVolume, VOLUME_RECLAIM_DELAY_MS } from '#actors/persistent-volume/plan.ts';
+import { planVolumeClaim, type VolumeClaimInput } from '#actors/volume-claim/volume-claims.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { CLAIM_PROTECTION, LOCAL_PATH, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
 
@@ -45,14 +45,14 @@ for (const [name, facts, state, intent] of [
   ['the chosen node has left', { claim: claimOf({ [SELECTED_NODE]: 'n9' }) }, 'pending', 'forgetNode'],
 ] as const) {
   test(`claim: ${name}`, (t) => {
-    const rest: Omit<ClaimFacts, 'claim'> = {
+    const rest: Omit<VolumeClaimInput, 'claim'> = {
       volumes: [],
       volume: undefined,
       storageClass,
       node: undefined,
       isUsed: false,
     };
-    const plan = planClaim({ ...rest, ...facts });
+    const plan = planVolumeClaim({ ...rest, ...facts });
     t.is(plan.state, state);
     t.is(plan.intents[0]?.kind, intent);
   });
@@ -63,15 +63,23 @@ test('planVolume deletes a Released volume only after a delay, and rebinds it if
   const volume = volumeOf('u1', { status });
   const releasedMs = Date.parse(status.lastPhaseTransitionTime);
   const gone = { volume, claim: undefined, isNodeGone: false };
-  t.like(planVolume(gone, { nowMs: releasedMs + 1 }), { intents: [], wakeAfterMs: RECLAIM_AFTER_MS - 1 });
-  t.deepEqual(planVolume(gone, { nowMs: releasedMs + RECLAIM_AFTER_MS }).intents, [{ kind: 'deleteVolume' }]);
-  const back = planVolume({ ...gone, claim: claimOf(BOUND, 'v') }, { nowMs: releasedMs + RECLAIM_AFTER_MS });
+  t.like(planPersistentVolume(gone, { nowMs: releasedMs + 1 }), {
+    intents: [],
+    wakeAfterMs: VOLUME_RECLAIM_DELAY_MS - 1,
+  });
+  t.deepEqual(planPersistentVolume(gone, { nowMs: releasedMs + VOLUME_RECLAIM_DELAY_MS }).intents, [
+    { kind: 'deleteVolume' },
+  ]);
+  const back = planPersistentVolume(
+    { ...gone, claim: claimOf(BOUND, 'v') },
+    { nowMs: releasedMs + VOLUME_RECLAIM_DELAY_MS },
+  );
   t.like(back, { intents: [], status: { phase: 'Bound' } });
 });
 
 test('planVolume marks a Released volume that no provisioner created as Failed instead of deleting its data', (t) => {
   const { csi: _csi, ...spec } = volumeOf('u1').spec ?? {};
   const volume = volumeOf('u1', { spec: { ...spec, hostPath: { path: '/x' } }, status: { phase: 'Released' } });
-  const plan = planVolume({ volume, claim: undefined, isNodeGone: false }, { nowMs: 0 });
+  const plan = planPersistentVolume({ volume, claim: undefined, isNodeGone: false }, { nowMs: 0 });
   t.like(plan, { intents: [], status: { phase: 'Failed', reason: 'VolumeFailedDelete' } });
 });

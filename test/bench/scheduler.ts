@@ -3,12 +3,12 @@
  * "Placement" measures only the decision, in memory. "Cluster" runs three replicas with real disks and links, the
  * registry, watches and the scheduler's loop in one process, from the first Pod's creation until all Pods are bound.
  */
-import { findVictims } from '#actors/scheduler/preemption.ts';
-import { Search } from '#actors/scheduler/node-answers.ts';
-import { findNode } from '#actors/scheduler/place.ts';
-import { podInfo } from '#actors/scheduler/pod-info.ts';
+import { findPreemptionVictims } from '#actors/scheduler/preemption.ts';
+import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { findBestNode } from '#actors/scheduler/place.ts';
+import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';
-import { Snapshot } from '#actors/scheduler/snapshot.ts';
+import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import { percentile, row, titles } from './load.ts';
 import { clusterRun } from './scheduler-cluster.ts';
 import { benchNode, benchPod, SCHEDULER_SHAPES, type SchedulerShape } from './scheduler-shapes.ts';
@@ -58,18 +58,18 @@ function placementTable(shapes: readonly SchedulerShape[]): void {
 function placement(shape: SchedulerShape): { perSecond: number; perCpuSecond: number; times: number[] } {
   const profile = profileOf(undefined);
   if (profile === undefined) throw new Error('no default profile');
-  const snapshot = new Snapshot();
+  const snapshot = new SchedulerSnapshot();
   for (let i = 0; i < 100; i += 1) snapshot.setNamespace(`team-${i}`, { team: 'devops' });
   for (let i = 0; i < shape.nodes; i += 1) snapshot.setNode(benchNode(i));
-  const search = new Search();
+  const search = new NodeSearchState();
   const one = (made: ReturnType<typeof benchPod>, mustFit: boolean): void => {
-    const pod = podInfo(made);
-    const { node, unfit } = findNode(pod, snapshot, profile, search);
+    const pod = buildPodInfo(made);
+    const { node, unfit } = findBestNode(pod, snapshot, profile, search);
     if (node !== undefined) {
       snapshot.place(pod, node.name);
       return;
     }
-    const found = findVictims({ pod, unfit, snapshot, profile, budgets: [], going: new Map(), search });
+    const found = findPreemptionVictims({ pod, unfit, snapshot, profile, budgets: [], going: new Map(), search });
     if (found === undefined) {
       if (mustFit) throw new Error(`${shape.name}: a Pod found no node`);
       return;

@@ -1,6 +1,6 @@
 /** Tests how many writes the controllers keep in flight. */
 import test from 'ava';
-import { writeInLots } from '#actors/controllers/lots.ts';
+import { createBatchedWriter } from '#actors/controllers/lots.ts';
 import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
@@ -25,7 +25,7 @@ async function fixture() {
     },
   };
   const client = createWritePacer(clock)(slow);
-  const write = writeInLots({ client, clock });
+  const write = createBatchedWriter({ client, clock });
   /** Creates `count` objects and returns the sizes of the batches. */
   async function create(count: number): Promise<number[]> {
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { generateName: 'c-' } };

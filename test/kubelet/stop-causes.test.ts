@@ -3,7 +3,7 @@
  * between.
  */
 import test from 'ava';
-import { isSuccess, mayRestart, type RestartPolicy, type StopCause } from '#actors/container/outcome.ts';
+import { isSuccessfulExit, mayRestart, type RestartPolicy, type StopCause } from '#actors/container/outcome.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import fc from '#test/support/fast-check.ts';
 import { app, bench, type Bench, first, PODS } from './bench.ts';
@@ -22,7 +22,7 @@ for (const [stopCause, restartsUnder, succeeds] of rows)
       POLICIES.filter((restartPolicy) => mayRestart({ restartPolicy, stopCause }, 0)),
       restartsUnder,
     );
-    t.is(isSuccess(stopCause, 0), succeeds);
+    t.is(isSuccessfulExit(stopCause, 0), succeeds);
   });
 
 const patch = (b: Bench, body: object, name = 'p') =>

@@ -1,6 +1,6 @@
 /** Tests of LoadBalancer addresses: which Service gets which address, and which machine announces it. */
 import test from 'ava';
-import { planBalancers } from '#actors/service/load-balancers.ts';
+import { planLoadBalancerAddresses } from '#actors/service/load-balancers.ts';
 import { freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
@@ -52,7 +52,7 @@ function balanced(name: string, ip?: string, spec: ServiceSpec = {}): Service {
 }
 
 function given(...services: Service[]): Record<string, string | undefined> {
-  const { writes, unserved } = planBalancers(services, pool);
+  const { writes, unserved } = planLoadBalancerAddresses(services, pool);
   return Object.fromEntries([
     ...unserved.map(({ service, why }) => [service.metadata.name, why]),
     ...writes
@@ -79,7 +79,7 @@ test('loadBalancerIP is honoured if it is in the pool, and Services of other loa
 });
 
 test('a Service that is no longer of type LoadBalancer releases its address', (t) => {
-  const { writes } = planBalancers([balanced('a', '192.0.2.10', { type: 'ClusterIP' })], pool);
+  const { writes } = planLoadBalancerAddresses([balanced('a', '192.0.2.10', { type: 'ClusterIP' })], pool);
   t.deepEqual(
     writes.map(({ status }) => status),
     [{ loadBalancer: {} }],

@@ -3,12 +3,12 @@
  * kinds.
  */
 import type { AnyStateMachine } from 'xstate';
-import { ANY_STATE, chartOf, graphOf, listOf } from '#actors/chart.ts';
+import { ANY_STATE, buildLifecycleGraph, formatMermaidChart, formatStateList } from '#actors/chart.ts';
 import { containerMachine } from '#actors/container/container.ts';
-import { INDEX_STATES } from '#actors/job/life.ts';
-import { type Life, lifeOf } from '#actors/life.ts';
-import { replaceableNames } from '#actors/lifecycles.ts';
-import { planMachine } from '#actors/machine.ts';
+import { JOB_INDEX_STATES } from '#actors/job/life.ts';
+import { buildLifecycle, type KindLifecycle } from '#actors/life.ts';
+import { overridableMachineNames } from '#actors/lifecycles.ts';
+import { planExecutorMachine } from '#actors/machine.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 import { ORDINAL_STATES } from '#actors/statefulset/life.ts';
 import { controlPlane } from './control-plane.ts';
@@ -44,22 +44,23 @@ logged as an \`impossible transition\`, and the controller continues from what i
 `;
 
 const draw = (chart: string): string => `\`\`\`mermaid\n${chart}\n\`\`\`\n`;
-const whole = (machine: AnyStateMachine): string => draw(chartOf(graphOf(lifeOf(machine))));
+const whole = (machine: AnyStateMachine): string =>
+  draw(formatMermaidChart(buildLifecycleGraph(buildLifecycle(machine))));
 const codes = (names: readonly string[]): string => names.map((name) => `\`${name}\``).join(', ');
 
-function machineSection(kinds: string, life: Life): string {
-  const graph = graphOf(life);
+function machineSection(kinds: string, life: KindLifecycle): string {
+  const graph = buildLifecycleGraph(life);
   const timers = graph.arrows.find(({ from, event }) => from === ANY_STATE && event === 'OBSERVED')?.actions ?? [];
   const renamed = [...life.states].filter(([, { formerName }]) => formerName !== undefined);
   const former = [...Map.groupBy(renamed, ([, { formerName }]) => formerName)].map(
     ([formerName, states]) => `\`${formerName}\` for ${codes(states.map(([name]) => name))}`,
   );
   const facts = [
-    `- Delays: ${codes(replaceableNames(life.machine!, 'delays'))}.`,
+    `- Delays: ${codes(overridableMachineNames(life.machine!, 'delays'))}.`,
     ...(timers.length > 0 ? [`- Every observation starts ${codes(timers)}.`] : []),
     ...(former.length > 0 ? [`- Former names: ${former.join('; ')}.`] : []),
   ];
-  const chart = chartOf(graph, ({ from }) => from === ANY_STATE || from === 'backingOff');
+  const chart = formatMermaidChart(graph, ({ from }) => from === ANY_STATE || from === 'backingOff');
   return `### ${kinds}\n\n${draw(chart)}\n${facts.join('\n')}\n`;
 }
 
@@ -73,18 +74,18 @@ export async function lifecyclesPage(): Promise<string> {
   );
   const tables = [
     ...lives.filter(({ life }) => life.machine === undefined),
-    { kind: 'The Pod at an ordinal of a StatefulSet', life: lifeOf(ORDINAL_STATES) },
-    { kind: 'An index of an indexed Job', life: lifeOf(INDEX_STATES) },
+    { kind: 'The Pod at an ordinal of a StatefulSet', life: buildLifecycle(ORDINAL_STATES) },
+    { kind: 'An index of an indexed Job', life: buildLifecycle(JOB_INDEX_STATES) },
   ];
   return [
     INTRODUCTION,
     `### Pod\n\n${whole(podMachine)}`,
     `### Container\n\n${whole(containerMachine)}`,
     LEADER,
-    whole(planMachine),
+    whole(planExecutorMachine),
     OWN_MACHINES,
     ...[...machines.values()].map((same) => machineSection(same.map(({ kind }) => kind).join(' and '), same[0]!.life)),
     TABLES,
-    ...tables.map(({ kind, life }) => `### ${kind}\n\n${listOf(life)}\n`),
+    ...tables.map(({ kind, life }) => `### ${kind}\n\n${formatStateList(life)}\n`),
   ].join('\n');
 }

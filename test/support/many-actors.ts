@@ -4,8 +4,8 @@
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { lifeOf } from '#actors/life.ts';
-import type { Intent } from '#actors/plan.ts';
+import { buildLifecycle } from '#actors/life.ts';
+import type { ActorIntent } from '#actors/plan.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { createActorHost, type ActorHost } from '#actors/controllers/actor-host.ts';
 import { PODS } from '#src/api/resources.ts';
@@ -28,10 +28,10 @@ export async function manyActors(count: number): Promise<ManyActors> {
   const clock = world.clock();
   const objects = new Map(Array.from({ length: count }, (_, at) => [`default/web-${at}`, objectOf(`web-${at}`)]));
   const written = new Set<string>();
-  const host = createActorHost<Intent>({
+  const host = createActorHost<ActorIntent>({
     kind: {
       kind: 'Trial',
-      life: lifeOf({ writing: {}, settled: { isSettled: true } }),
+      life: buildLifecycle({ writing: {}, settled: { isSettled: true } }),
       object: (key) => objects.get(key),
       observe(key) {
         if (!objects.has(key)) return undefined;

@@ -9,8 +9,8 @@ import { hasEnded } from '#src/api/pod-state.ts';
 import { NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
 import { claimsOf } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
-import { keyedLoop, type ControlLoop } from '../control-loop.ts';
-import { NODE } from '../informers.ts';
+import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
+import { NODE_INDEX } from '../informers.ts';
 
 export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
   const { informers } = context;
@@ -34,13 +34,13 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
     const message = `AttachVolume.Attach succeeded for volume "${metadata.name ?? ''}"`;
     const note = { type: 'Normal', reason: 'SuccessfulAttachVolume', message } as const;
     const { namespace, name = '' } = spec?.claimRef ?? {};
-    for (const pod of pods.byIndex(NODE, node)) {
+    for (const pod of pods.byIndex(NODE_INDEX, node)) {
       if (pod.metadata.namespace === namespace && !hasEnded(pod) && claimsOf(pod).includes(name))
         context.recorder('attachdetach-controller').record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
     }
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'attached-volumes',
     *keys() {
       for (const { spec } of attachments.list()) yield spec.nodeName;

@@ -12,11 +12,11 @@ import type { CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachme
 import { hasEnded } from '#src/api/pod-state.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
 import type { ControllerContext } from '../context.ts';
-import { keyedLoop, type ControlLoop } from '../control-loop.ts';
-import { NAMESPACE, NODE } from '../informers.ts';
+import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
+import { NAMESPACE_INDEX, NODE_INDEX } from '../informers.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { CSI_DRIVERS, PERSISTENT_VOLUMES, split, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { isFromHere } from './calls.ts';
+import { isOwnAttachment } from './calls.ts';
 
 /**
  * The time after which an unresponsive node is assumed to have stopped writing to its volumes (Kubernetes: 6 minutes).
@@ -24,7 +24,7 @@ import { isFromHere } from './calls.ts';
 export const FORCE_DETACH_MS = 360_000;
 
 /** The informers from which attachments are decided. */
-interface Copies {
+interface AttachmentInformers {
   informers: ControllerContext['informers'];
   attachments: Informer<VolumeAttachment>;
   volumes: Informer<PersistentVolume>;
@@ -36,9 +36,9 @@ interface Copies {
 
 const keyOf = ({ spec }: VolumeAttachment): string => `${spec.nodeName}/${spec.source.persistentVolumeName ?? ''}`;
 
-export function keepAttachments(context: ControllerContext): ControlLoop {
+export function createAttachDetachController(context: ControllerContext): ControlLoop {
   const { informers, clock, write } = context;
-  const copies: Copies = {
+  const copies: AttachmentInformers = {
     informers,
     attachments: informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS),
     volumes: informers.whole<PersistentVolume>(PERSISTENT_VOLUMES),
@@ -69,7 +69,7 @@ export function keepAttachments(context: ControllerContext): ControlLoop {
     const [node = '', name] = split(key);
     const volume = volumes.get(undefined, name);
     if (volume === undefined) {
-      const orphan = attachments.list().find((one) => keyOf(one) === key && isFromHere(one));
+      const orphan = attachments.list().find((one) => keyOf(one) === key && isOwnAttachment(one));
       if (orphan !== undefined && !(await isStored(context, orphan)))
         await leave(orphan, handleOf(orphan, informers.nodes.get(undefined, node)), term);
       return;
@@ -84,7 +84,7 @@ export function keepAttachments(context: ControllerContext): ControlLoop {
     if (user !== undefined && existing === undefined) await attach(context, copies, { volume, node, user }, term);
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'volume-attachments',
     keys: () => [...attachments.list().map(keyOf), ...informers.pods.list().flatMap((pod) => pairsOf(copies, pod))],
     handle,
@@ -95,7 +95,7 @@ export function keepAttachments(context: ControllerContext): ControlLoop {
 }
 
 /** Returns a `node/volume` key for each volume of the Pod that may have to be attached. */
-function pairsOf({ claims, volumes }: Copies, pod: Pod): string[] {
+function pairsOf({ claims, volumes }: AttachmentInformers, pod: Pod): string[] {
   const node = pod.spec?.nodeName ?? '';
   if (node === '') return [];
   return claimsOf(pod).flatMap((name) => {
@@ -106,14 +106,14 @@ function pairsOf({ claims, volumes }: Copies, pod: Pod): string[] {
 }
 
 /** Finds a Pod on the node that uses the volume and has not terminated. */
-const userOf = (copies: Copies, node: string, volume: string): Pod | undefined =>
+const userOf = (copies: AttachmentInformers, node: string, volume: string): Pod | undefined =>
   copies.informers.pods
-    .byIndex(NODE, node)
+    .byIndex(NODE_INDEX, node)
     .find((pod) => !hasEnded(pod) && pairsOf(copies, pod).includes(`${node}/${volume}`));
 
 async function attach(
   context: ControllerContext,
-  { attachments, given }: Copies,
+  { attachments, given }: AttachmentInformers,
   { volume, node, user }: { volume: PersistentVolume; node: string; user: Pod },
   term: number,
 ): Promise<void> {
@@ -179,14 +179,14 @@ function handleOf({ metadata, spec }: VolumeAttachment, node: Node | undefined):
 }
 
 /** Calls `look` for each attachment that a change may concern. */
-function follow(copies: Copies, look: (key: string) => void): void {
+function follow(copies: AttachmentInformers, look: (key: string) => void): void {
   const { informers, attachments, volumes, claims, given } = copies;
   const lookAt = (pod: Pod): void => {
     for (const key of pairsOf(copies, pod)) look(key);
   };
   informers.pods.onChange((_type, pod) => lookAt(pod));
   const lookAtUsers = ({ namespace = '', name = '' }: { namespace?: string; name?: string }): void => {
-    for (const pod of informers.pods.byIndex(NAMESPACE, namespace)) if (claimsOf(pod).includes(name)) lookAt(pod);
+    for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, namespace)) if (claimsOf(pod).includes(name)) lookAt(pod);
   };
   claims.onChange((_type, { metadata, status }, previous) => {
     if (status?.phase === 'Bound' && previous?.status?.phase !== 'Bound') lookAtUsers(metadata);

@@ -27,7 +27,7 @@ import { SERVER_LABEL } from '#src/api/well-known.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import type { Informers } from '../informers.ts';
-import { followSidecars, isLeftToSidecar, type Sidecar } from './sidecars.ts';
+import { type CsiSidecar, isLeftToSidecar, watchCsiSidecars } from './sidecars.ts';
 
 /**
  * Chooses the node through which to call the driver. Returns undefined if no node is able, or if the given `sidecar`
@@ -35,12 +35,12 @@ import { followSidecars, isLeftToSidecar, type Sidecar } from './sidecars.ts';
  * finish. `preferred` is chosen first, then a node in the class's allowed topologies, because many drivers create a
  * volume on the node that receives the call.
  */
-export function makerOf(
+export function chooseCsiDriverNode(
   informers: Informers,
   of: {
     driver: string;
     ability: ControllerAbility;
-    sidecar?: Sidecar | undefined;
+    sidecar?: CsiSidecar | undefined;
     preferred?: string | undefined;
     allowed?: readonly TopologySelectorTerm[] | undefined;
     /** The existing volume that the call is about. Only a node that can access it is chosen. */
@@ -81,16 +81,16 @@ function holdersOf({ nodes }: Informers, volume: PersistentVolume | undefined): 
 }
 
 /**
- * Calls `changed` when the result of `makerOf` may have changed: a driver or its sidecars appeared or disappeared, or a
+ * Calls `changed` when the result of `chooseCsiDriverNode` may have changed: a driver or its sidecars appeared or disappeared, or a
  * node became ready or unavailable.
  */
-export function followDrivers(informers: Informers, changed: () => void): void {
+export function watchCsiDrivers(informers: Informers, changed: () => void): void {
   informers.whole<CSINode>(CSI_NODES).onChange(changed);
   const isUp = (node: Node | undefined): boolean => isConditionTrue(node?.status?.conditions, 'Ready');
   informers.nodes.onChange((type, node, previous) => {
     if (type === 'DELETED' || (isUp(node) && !isUp(previous))) changed();
   });
-  followSidecars(informers, changed);
+  watchCsiSidecars(informers, changed);
 }
 
 const isReady = ({ nodes }: Informers, name: string): boolean =>
@@ -118,16 +118,16 @@ export async function callDriver(
  * Returns true if this controller created the VolumeAttachment. Attachments of other programs are left alone and block
  * no volume.
  */
-export function isFromHere({ metadata: { name = '', finalizers = [] } }: VolumeAttachment): boolean {
+export function isOwnAttachment({ metadata: { name = '', finalizers = [] } }: VolumeAttachment): boolean {
   return isAttachmentName(name) || finalizers.includes(ATTACHMENT_FINALIZER);
 }
 
 /** Returns true if the driver has no capacity in the requested topology, by its gRPC status. */
-export function isExhausted(error: unknown): boolean {
+export function isResourceExhausted(error: unknown): boolean {
   return messageOf(error).includes('rpc error: code = RESOURCE_EXHAUSTED');
 }
 
-export async function secretOf(
+export async function readCsiSecret(
   { client }: ControllerContext,
   ref: SecretReference | undefined,
 ): Promise<Record<string, string>> {

@@ -19,7 +19,7 @@ import {
 } from '#src/api/snapshots.ts';
 import { isBound } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
-import { findStored } from '../find-stored.ts';
+import { findStoredObject } from '../find-stored.ts';
 
 /** One member of csi.v1.VolumeContentSource. */
 type ContentSource = { snapshot: { snapshotId: string } } | { volume: { volumeId: string } };
@@ -34,7 +34,10 @@ interface Wanted {
 /**
  * Returns the content source for a claim; undefined if the volume starts empty. Throws while the source cannot be used.
  */
-export async function contentSourceOf(context: ControllerContext, wanted: Wanted): Promise<ContentSource | undefined> {
+export async function resolveVolumeContentSource(
+  context: ControllerContext,
+  wanted: Wanted,
+): Promise<ContentSource | undefined> {
   const source = claimSourceOf(wanted.claim);
   if (source === undefined) return undefined;
   const { driver, node, claim } = wanted;
@@ -56,14 +59,16 @@ async function ofSnapshot(
   name: string,
 ): Promise<ContentSource> {
   const { namespace = '' } = claim.metadata;
-  const snapshot = await findStored<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name });
+  const snapshot = await findStoredObject<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name });
   if (snapshot === undefined) throw new Error(`volumesnapshot "${namespace}/${name}" not found`);
   const refuse = (why: string): never => {
     throw new Error(`snapshot ${namespace}/${name} ${why}`);
   };
   if (!isOlder(claim, snapshot.metadata.deletionTimestamp)) refuse('is being deleted');
   if (snapshot.status?.readyToUse !== true) refuse('is not ready to use yet');
-  const content = await findStored<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: contentNameOf(snapshot) });
+  const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, {
+    name: contentNameOf(snapshot),
+  });
   if (content === undefined) return refuse('has no content any more');
   if (!belongTogether(snapshot, content)) refuse('names a content that is for another snapshot');
   if (content.spec.driver !== driver)

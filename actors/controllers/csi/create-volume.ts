@@ -17,11 +17,11 @@ import { REPLICATED, SCRATCH_ANNOTATION, SELECTED_NODE, VOLUME_PROTECTION } from
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';
-import { callDriver, secretOf, capabilityOnNode } from './calls.ts';
-import { contentSourceOf } from './content-source.ts';
+import { callDriver, readCsiSecret, capabilityOnNode } from './calls.ts';
+import { resolveVolumeContentSource } from './content-source.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
-export const DELETION_SECRET = 'volume.kubernetes.io/provisioner-deletion-secret';
+export const DELETION_SECRET_ANNOTATION = 'volume.kubernetes.io/provisioner-deletion-secret';
 /**
  * The maximum number of topologies. Each term of a StorageClass's allowedTopologies expands to every combination of its
  * values.
@@ -38,7 +38,7 @@ interface Made {
   } | null;
 }
 
-export async function createVolume(
+export async function provisionCsiVolume(
   context: ControllerContext,
   { claim, storageClass, node }: { claim: PersistentVolumeClaim; storageClass: StorageClass; node: string },
 ): Promise<PersistentVolume> {
@@ -63,8 +63,8 @@ export async function createVolume(
   const fsType = given('fstype') ?? '';
   const wanted = resources?.requests?.['storage'] ?? '0';
   const provisioner = secretRef('provisioner');
-  const secrets = await secretOf(context, provisioner);
-  const source = await contentSourceOf(context, { claim, driver, node });
+  const secrets = await readCsiSecret(context, provisioner);
+  const source = await resolveVolumeContentSource(context, { claim, driver, node });
   const answer = (await callDriver(context, {
     node,
     driver,
@@ -79,7 +79,9 @@ export async function createVolume(
       secrets,
       ...(source === undefined ? {} : { volumeContentSource: source }),
       // The node that receives the call need not be the node chosen for the Pod.
-      ...(chosen === undefined ? placesOf(context, storageClass, node) : topologyOf(context, driver, chosen)),
+      ...(chosen === undefined
+        ? allowedTopologyRequirements(context, storageClass, node)
+        : nodeTopologyRequirements(context, driver, chosen)),
     },
   })) as Made;
   if (!answer.volume?.volumeId) throw new Error(`the driver ${driver} gave no id of the volume that it made`);
@@ -106,8 +108,8 @@ export async function createVolume(
         ...(provisioner === undefined
           ? {}
           : {
-              [`${DELETION_SECRET}-name`]: provisioner.name ?? '',
-              [`${DELETION_SECRET}-namespace`]: provisioner.namespace ?? '',
+              [`${DELETION_SECRET_ANNOTATION}-name`]: provisioner.name ?? '',
+              [`${DELETION_SECRET_ANNOTATION}-namespace`]: provisioner.namespace ?? '',
             }),
       },
       finalizers: [VOLUME_PROTECTION, CSI_FINALIZER],
@@ -139,7 +141,7 @@ const binaryText = (bytes: number): string => formatQuantity({ ...parseQuantity(
  * Returns the accessibility requirements for the Pod's node, if the driver has topology constraints; {} if any location
  * will do.
  */
-export function topologyOf({ informers }: ControllerContext, driver: string, node: string): object {
+export function nodeTopologyRequirements({ informers }: ControllerContext, driver: string, node: string): object {
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
   if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('topology')) return {};
   const keys = csiNode.spec.drivers.find(({ name }) => name === driver)?.topologyKeys ?? [];
@@ -154,11 +156,11 @@ export function topologyOf({ informers }: ControllerContext, driver: string, nod
  * Returns the topologies that the StorageClass allows, for a claim that does not wait for a Pod. The topologies of the
  * node that receives the call are preferred.
  */
-function placesOf(context: ControllerContext, storageClass: StorageClass, node: string): object {
+function allowedTopologyRequirements(context: ControllerContext, storageClass: StorageClass, node: string): object {
   const { informers } = context;
   const { provisioner: driver, allowedTopologies = [] } = storageClass;
   const places = combinationsOf(allowedTopologies);
-  if (places.length === 0) return topologyOf(context, driver, node);
+  if (places.length === 0) return nodeTopologyRequirements(context, driver, node);
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
   if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('topology')) return {};
   const labels = informers.nodes.get(undefined, node)?.metadata.labels ?? {};

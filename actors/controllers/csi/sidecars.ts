@@ -20,10 +20,10 @@ const LEASE_PREFIXES = {
   'csi-snapshotter': 'external-snapshotter-leader-',
 };
 
-export type Sidecar = keyof typeof LEASE_PREFIXES;
+export type CsiSidecar = keyof typeof LEASE_PREFIXES;
 
 /** Returns true if the given sidecar runs for the driver and does this work. The built-in driver has no sidecars. */
-export function isLeftToSidecar(informers: Informers, driver: string, sidecar: Sidecar): boolean {
+export function isLeftToSidecar(informers: Informers, driver: string, sidecar: CsiSidecar): boolean {
   if (driver === REPLICATED) return false;
   const listed = listedIn(informers.whole(CSI_DRIVERS).get(undefined, driver));
   if (listed !== undefined) return listed.includes(sidecar);
@@ -32,7 +32,7 @@ export function isLeftToSidecar(informers: Informers, driver: string, sidecar: S
 }
 
 /** Calls `changed` when the result of `isLeftToSidecar` may have changed. */
-export function followSidecars(informers: Informers, changed: () => void): void {
+export function watchCsiSidecars(informers: Informers, changed: () => void): void {
   informers.whole(CSI_DRIVERS).onChange(changed);
   informers.leases.onChange((type, { metadata }) => {
     if (type === 'DELETED' && metadata.namespace === LEASE_NAMESPACE) changed();
@@ -50,7 +50,7 @@ const SILENT_MS = 60_000;
  * drivers, including the built-in one, and its Lease remains after it is uninstalled, so the Lease counts only while it
  * is renewed.
  */
-export function otherSnapshotControllerMs(informers: Informers, nowMs: number): number {
+export function externalSnapshotterValidMs(informers: Informers, nowMs: number): number {
   const definition = informers.whole(CUSTOM_RESOURCE_DEFINITIONS).get(undefined, `volumesnapshots.${SNAPSHOT_GROUP}`);
   const listed = listedIn(definition);
   if (listed !== undefined) return listed.includes('snapshot-controller') ? SILENT_MS : 0;

@@ -26,8 +26,8 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { exactInteger } from '#src/base/exact-integers.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
-import { findStored } from '../find-stored.ts';
-import { callDriver, makerOf, secretOf } from './calls.ts';
+import { findStoredObject } from '../find-stored.ts';
+import { callDriver, chooseCsiDriverNode, readCsiSecret } from './calls.ts';
 import { isLeftToSidecar } from './sidecars.ts';
 
 const PREFIX = 'csi.storage.k8s.io/';
@@ -50,7 +50,7 @@ const READY_MIN_MS = 1_000;
 const READY_MAX_MS = 60_000;
 
 /** The controller context and the leader term under which a snapshot step writes. */
-export interface Duty {
+export interface SnapshotStepContext {
   readonly context: ControllerContext;
   readonly term: number;
 }
@@ -62,8 +62,8 @@ interface Snapshot {
   readyToUse: boolean;
 }
 
-export interface ContentDuty {
-  serve(duty: Duty, content: VolumeSnapshotContent): Promise<void>;
+export interface SnapshotContentReconciler {
+  serve(duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<void>;
   /**
    * The names of the contents that need a driver call which cannot be made now, because the driver is on no node or has
    * its own sidecar.
@@ -72,10 +72,10 @@ export interface ContentDuty {
   forget(name: string): void;
 }
 
-export function createContentDuty(
+export function createContentReconciler(
   context: ControllerContext,
   lookAfter: (name: string, delayMs: number) => void,
-): ContentDuty {
+): SnapshotContentReconciler {
   const { clock, informers } = context;
   const waiting = new Set<string>();
   const calls = new Map<string, number>();
@@ -85,7 +85,7 @@ export function createContentDuty(
    */
   const resting = new Map<string, { failures: number; untilMs: number; isEnding: boolean }>();
 
-  const serve = async (duty: Duty, content: VolumeSnapshotContent): Promise<void> => {
+  const serve = async (duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<void> => {
     const { name = '', creationTimestamp = '', deletionTimestamp } = content.metadata;
     const { driver, deletionPolicy } = content.spec;
     const isEnding = deletionTimestamp !== undefined;
@@ -98,11 +98,11 @@ export function createContentDuty(
       await patch(duty, content, { metadata: { annotations: { [NODE_AFFINITY]: JSON.stringify(affinity) } } });
       return;
     }
-    if (!isWanted(content)) return;
+    if (!needsDriverCall(content)) return;
     // A retained snapshot needs no driver call, and the driver may have been uninstalled long ago.
     if (isEnding && deletionPolicy === 'Retain' && !isLeftToSidecar(informers, driver, 'csi-snapshotter'))
       return await release(duty, content);
-    const node = makerOf(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', volume });
+    const node = chooseCsiDriverNode(informers, { driver, ability: 'snapshot', sidecar: 'csi-snapshotter', volume });
     if (node === undefined) {
       waiting.add(name);
       return;
@@ -118,7 +118,7 @@ export function createContentDuty(
       lookAfter(name, delayMs);
     };
     try {
-      const result = await ask(duty, content, node);
+      const result = await callDriverForContent(duty, content, node);
       const ageMs = clock.wallMs() - Date.parse(creationTimestamp);
       const failures = last?.failures ?? 0;
       if (result === 'done') resting.delete(name);
@@ -141,7 +141,7 @@ export function createContentDuty(
 }
 
 /** Returns true if the driver has something to do for this content. */
-function isWanted({ metadata, spec, status }: VolumeSnapshotContent): boolean {
+function needsDriverCall({ metadata, spec, status }: VolumeSnapshotContent): boolean {
   const { deletionTimestamp, annotations = {}, finalizers = [] } = metadata;
   // A snapshot that was deleted before it was taken no longer needs to be taken.
   const isVain = annotations[BEING_DELETED] !== undefined && spec.source.snapshotHandle === undefined;
@@ -178,10 +178,14 @@ function volumeOf(
  * Makes the driver call that a content needs. `atWork` means that the driver must be polled again. A failure is
  * recorded in the content's status and as an Event.
  */
-async function ask(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<'done' | 'atWork' | 'failed'> {
+async function callDriverForContent(
+  duty: SnapshotStepContext,
+  content: VolumeSnapshotContent,
+  node: string,
+): Promise<'done' | 'atWork' | 'failed'> {
   const isEnding = content.metadata.deletionTimestamp !== undefined;
   try {
-    if (!isEnding) return (await take(duty, content, node)) ? 'done' : 'atWork';
+    if (!isEnding) return (await takeSnapshot(duty, content, node)) ? 'done' : 'atWork';
     await remove(duty, content, node);
     return 'done';
   } catch (error) {
@@ -209,7 +213,7 @@ function failureOf({ spec }: VolumeSnapshotContent, error: unknown): string {
 }
 
 /** Creates or looks up the snapshot in the driver, and returns true if it is ready. */
-async function take(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<boolean> {
+async function takeSnapshot(duty: SnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<boolean> {
   const { context } = duty;
   const { snapshotHandle } = content.spec.source;
   const found =
@@ -229,17 +233,17 @@ async function take(duty: Duty, content: VolumeSnapshotContent, node: string): P
 }
 
 /** Calls CreateSnapshot. The driver recognises a retry by the snapshot's name. */
-async function create(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<Snapshot> {
+async function create(duty: SnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<Snapshot> {
   const { context } = duty;
   const { driver, source, volumeSnapshotRef, volumeSnapshotClassName: name = '' } = content.spec;
-  const snapshotClass = await findStored<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
+  const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
   if (snapshotClass === undefined && name !== '') throw new Error(`volumesnapshotclass "${name}" not found`);
   const parameters = Object.entries(snapshotClass?.parameters ?? {}).filter(([key]) => !key.startsWith(PREFIX));
   const request = {
     sourceVolumeId: source.volumeHandle ?? '',
     name: `snapshot-${volumeSnapshotRef.uid}`,
     parameters: Object.fromEntries(parameters),
-    secrets: await secretOf(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
+    secrets: await readCsiSecret(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
   };
   // Mark the content first, so that a later deletion knows that the driver may hold a snapshot for it.
   if (content.metadata.annotations?.[BEING_CREATED] === undefined)
@@ -270,8 +274,8 @@ async function find(
   const csiNode = context.informers.whole<CSINode>(CSI_NODES).get(undefined, node);
   if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('listSnapshots'))
     return { snapshotId: snapshotHandle, readyToUse: true, sizeBytes: 0, creationTime: null };
-  const snapshotClass = await findStored<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
-  const secrets = await secretOf(
+  const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
+  const secrets = await readCsiSecret(
     context,
     snapshotClass && snapshotSecretOf(snapshotClass, content, 'snapshotter-list'),
   );
@@ -284,7 +288,7 @@ async function find(
 }
 
 /** Deletes the snapshot in the driver, and removes the content's finalizer. */
-async function remove(duty: Duty, content: VolumeSnapshotContent, node: string): Promise<void> {
+async function remove(duty: SnapshotStepContext, content: VolumeSnapshotContent, node: string): Promise<void> {
   const { context } = duty;
   const { metadata, spec, status } = content;
   let snapshotId = status?.snapshotHandle ?? spec.source.snapshotHandle;
@@ -300,14 +304,14 @@ async function remove(duty: Duty, content: VolumeSnapshotContent, node: string):
   const { [`${SNAPSHOT_DELETION_SECRET}-name`]: name = '', [`${SNAPSHOT_DELETION_SECRET}-namespace`]: namespace = '' } =
     metadata.annotations ?? {};
   if (snapshotId !== undefined) {
-    const request = { snapshotId, secrets: await secretOf(context, { name, namespace }) };
+    const request = { snapshotId, secrets: await readCsiSecret(context, { name, namespace }) };
     await callDriver(context, { node, driver: spec.driver, method: 'DeleteSnapshot', request });
   }
   await release(duty, content);
 }
 
-async function release({ context, term }: Duty, { metadata }: VolumeSnapshotContent): Promise<void> {
-  const stored = await findStored<VolumeSnapshotContent>(context.client, SNAPSHOT_CONTENTS, {
+async function release({ context, term }: SnapshotStepContext, { metadata }: VolumeSnapshotContent): Promise<void> {
+  const stored = await findStoredObject<VolumeSnapshotContent>(context.client, SNAPSHOT_CONTENTS, {
     name: metadata.name ?? '',
   });
   if (stored?.metadata.uid !== metadata.uid || stored === undefined) return;
@@ -317,7 +321,7 @@ async function release({ context, term }: Duty, { metadata }: VolumeSnapshotCont
 }
 
 async function patch(
-  { context, term }: Duty,
+  { context, term }: SnapshotStepContext,
   { metadata }: VolumeSnapshotContent,
   change: { metadata?: object; status?: object },
   subresource?: string,

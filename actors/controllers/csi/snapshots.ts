@@ -38,12 +38,12 @@ import type { Informer } from '#src/client/informer.ts';
 import { Fault } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '../context.ts';
-import { keyedLoop, type ControlLoop } from '../control-loop.ts';
-import { findStored } from '../find-stored.ts';
-import { NAMESPACE, VOLUME_SOURCE } from '../informers.ts';
-import { followDrivers } from './calls.ts';
-import { otherSnapshotControllerMs } from './sidecars.ts';
-import { createContentDuty, snapshotSecretOf, type Duty } from './snapshot-contents.ts';
+import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
+import { findStoredObject } from '../find-stored.ts';
+import { NAMESPACE_INDEX, VOLUME_SOURCE_INDEX } from '../informers.ts';
+import { watchCsiDrivers } from './calls.ts';
+import { externalSnapshotterValidMs } from './sidecars.ts';
+import { createContentReconciler, snapshotSecretOf, type SnapshotStepContext } from './snapshot-contents.ts';
 
 /**
  * The number of workers. Most may be waiting for a driver; snapshot-contents.ts keeps one driver from occupying all of
@@ -61,21 +61,23 @@ const API_VERSION = `${SNAPSHOT_GROUP}/v1`;
 type Subject = 'snapshot' | 'content' | 'claim';
 const keyFor = (subject: Subject, key: string): string => `${subject}:${key}`;
 
-export function keepSnapshots(context: ControllerContext): ControlLoop {
+export function createSnapshotController(context: ControllerContext): ControlLoop {
   const { informers, client } = context;
   const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
   const names = new Map<Subject, Informer<MetadataOnly>>();
   /** The key of each VolumeSnapshot, keyed by the name of its content. */
   const bound = new Map<string, string>();
-  const look = (subject: Subject, key: string): void => loop.look(keyFor(subject, key));
-  const contents = createContentDuty(context, (name, delayMs) => loop.lookAfter(keyFor('content', name), delayMs));
+  const enqueue = (subject: Subject, key: string): void => loop.look(keyFor(subject, key));
+  const contents = createContentReconciler(context, (name, delayMs) =>
+    loop.lookAfter(keyFor('content', name), delayMs),
+  );
 
   const handle = async (key: string, term: number): Promise<void> => {
     const colon = key.indexOf(':');
     const subject = key.slice(0, colon) as Subject;
     const [namespace, name] = split(key.slice(colon + 1));
     const duty = { context, term };
-    const otherMs = otherSnapshotControllerMs(informers, context.clock.wallMs());
+    const otherMs = externalSnapshotterValidMs(informers, context.clock.wallMs());
     const isOurs = otherMs === 0;
     // Recheck later, to take over the work if the external snapshot-controller stops.
     if (!isOurs) loop.lookAfter(key, otherMs);
@@ -83,28 +85,30 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
       const claim = claims.get(namespace, name);
       if (isOurs && claim !== undefined) await releaseClaim(duty, claim);
     } else if (subject === 'snapshot') {
-      const snapshot = isOurs ? await findStored<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name }) : undefined;
+      const snapshot = isOurs
+        ? await findStoredObject<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name })
+        : undefined;
       if (snapshot === undefined) return;
       const of = contentNameOf(snapshot);
-      const content = await findStored<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
+      const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
       // The entry is removed when the content is deleted.
       if (content !== undefined) bound.set(of, objectKey(snapshot));
-      const trouble = await keepSnapshot(duty, snapshot, content);
+      const trouble = await reconcileSnapshot(duty, snapshot, content);
       if (trouble !== undefined) loop.lookAfter(key, retryAfterMs(context, trouble));
       const source = snapshot.spec.source.persistentVolumeClaimName;
-      if (source !== undefined) look('claim', `${namespace}/${source}`);
+      if (source !== undefined) enqueue('claim', `${namespace}/${source}`);
     } else {
-      const content = await findStored<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name });
+      const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name });
       if (content === undefined) return contents.forget(name);
-      const isNext = isOurs && (await keepContent(duty, content));
+      const isNext = isOurs && (await reconcileContent(duty, content));
       const { volumeSnapshotRef: of } = content.spec;
-      if (isOurs) look('snapshot', `${of.namespace}/${of.name}`);
+      if (isOurs) enqueue('snapshot', `${of.namespace}/${of.name}`);
       // If the content was just written, its watch event requeues it.
       if (!isNext) await contents.serve(duty, content);
     }
   };
 
-  const loop = keyedLoop(context, {
+  const loop = createKeyedLoop(context, {
     name: 'volume-snapshots',
     workers: WORKERS,
     *keys() {
@@ -120,13 +124,13 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
     names.set(subject, informer);
     const end = informer.onChange((type, one) => {
       const key = objectKey(one);
-      if (type !== 'DELETED') look(subject, key);
-      else if (subject === 'snapshot') lookAtSources(one.metadata?.namespace ?? '');
+      if (type !== 'DELETED') enqueue(subject, key);
+      else if (subject === 'snapshot') enqueueSourceClaims(one.metadata?.namespace ?? '');
       else {
         contents.forget(key);
         const snapshot = bound.get(key);
         bound.delete(key);
-        if (snapshot !== undefined) look('snapshot', snapshot);
+        if (snapshot !== undefined) enqueue('snapshot', snapshot);
       }
     });
     return () => {
@@ -137,18 +141,19 @@ export function keepSnapshots(context: ControllerContext): ControlLoop {
   /**
    * Requeues the protected claims of a namespace, since a force-deleted snapshot may have left its finalizer on one.
    */
-  const lookAtSources = (namespace: string): void => {
-    for (const claim of claims.byIndex(NAMESPACE, namespace)) if (isHeld(claim)) look('claim', objectKey(claim));
+  const enqueueSourceClaims = (namespace: string): void => {
+    for (const claim of claims.byIndex(NAMESPACE_INDEX, namespace))
+      if (isHeld(claim)) enqueue('claim', objectKey(claim));
   };
   claims.onChange((type, claim) => {
-    if (isHeld(claim) && claim.metadata.deletionTimestamp !== undefined) look('claim', objectKey(claim));
+    if (isHeld(claim) && claim.metadata.deletionTimestamp !== undefined) enqueue('claim', objectKey(claim));
     const source = claimSourceOf(claim);
     // A snapshot that is being deleted may have waited for this claim to get its volume.
     if (source?.kind === 'snapshot' && names.has('snapshot') && (type === 'DELETED' || isBound(claim)))
-      look('snapshot', `${claim.metadata.namespace}/${source.name}`);
+      enqueue('snapshot', `${claim.metadata.namespace}/${source.name}`);
   });
-  followDrivers(informers, () => {
-    for (const name of contents.waiting()) look('content', name);
+  watchCsiDrivers(informers, () => {
+    for (const name of contents.waiting()) enqueue('content', name);
   });
   return loop;
 }
@@ -157,7 +162,7 @@ const isHeld = ({ metadata }: PersistentVolumeClaim): boolean =>
   metadata.finalizers?.includes(CLAIM_IS_SOURCE) === true;
 
 /** Removes the snapshot finalizer from a claim once no snapshot of it is being taken. */
-async function releaseClaim({ context, term }: Duty, claim: PersistentVolumeClaim): Promise<void> {
+async function releaseClaim({ context, term }: SnapshotStepContext, claim: PersistentVolumeClaim): Promise<void> {
   if (!isHeld(claim)) return;
   const { namespace = '', name = '', uid = '' } = claim.metadata;
   const { items } = await context.client.list<VolumeSnapshot>(SNAPSHOTS, { namespace });
@@ -179,8 +184,8 @@ async function releaseClaim({ context, term }: Duty, claim: PersistentVolumeClai
 }
 
 /** Reconciles a VolumeSnapshot. Returns the time at which its current error began, or undefined if it has none. */
-async function keepSnapshot(
-  duty: Duty,
+async function reconcileSnapshot(
+  duty: SnapshotStepContext,
   snapshot: VolumeSnapshot,
   content: VolumeSnapshotContent | undefined,
 ): Promise<string | undefined> {
@@ -201,8 +206,8 @@ async function keepSnapshot(
     if (its !== undefined) await showContent(duty, snapshot, its);
     return undefined;
   } catch (error) {
-    if (!(error instanceof Trouble)) throw error;
-    return await showTrouble(duty, snapshot, error);
+    if (!(error instanceof SnapshotFault)) throw error;
+    return await reportSnapshotError(duty, snapshot, error);
   }
 }
 
@@ -212,26 +217,29 @@ function retryAfterMs({ clock }: ControllerContext, since: string): number {
 }
 
 /** A snapshot's failure, as reported in its Event and status. The snapshot is retried. */
-class Trouble extends Fault {
+class SnapshotFault extends Fault {
   readonly reason: string;
   constructor(reason: string, message: string) {
     super('CONTROLLER_SNAPSHOT', message, 'later');
     this.reason = reason;
   }
 }
-const failed = (why: string): Trouble =>
-  new Trouble('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
+const failed = (why: string): SnapshotFault =>
+  new SnapshotFault('SnapshotContentCreationFailed', `Failed to create snapshot content with error ${why}`);
 
 /**
  * Creates the content for a snapshot of a claim. Returns undefined if the default class had to be written to the
- * snapshot first, which requeues it. Faults: `Trouble`.
+ * snapshot first, which requeues it. Faults: `SnapshotFault`.
  */
-async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<VolumeSnapshotContent | undefined> {
+async function makeContent(
+  duty: SnapshotStepContext,
+  snapshot: VolumeSnapshot,
+): Promise<VolumeSnapshotContent | undefined> {
   const { context, term } = duty;
   const { metadata, spec, status } = snapshot;
   const claimName = spec.source.persistentVolumeClaimName;
   if (claimName === undefined || status?.boundVolumeSnapshotContentName !== undefined)
-    throw new Trouble('SnapshotContentMissing', `VolumeSnapshotContent ${contentNameOf(snapshot)} is missing`);
+    throw new SnapshotFault('SnapshotContentMissing', `VolumeSnapshotContent ${contentNameOf(snapshot)} is missing`);
   const { namespace = '', name = '', uid = '' } = metadata;
   const { claim, volume } = sourceOf(context, { namespace, name: claimName });
   const { driver = '', volumeHandle = '' } = volume.spec?.csi ?? {};
@@ -276,7 +284,7 @@ async function makeContent(duty: Duty, snapshot: VolumeSnapshot): Promise<Volume
   return made as VolumeSnapshotContent;
 }
 
-/** Returns the claim and the volume that a snapshot is to be taken of. Faults: `Trouble`. */
+/** Returns the claim and the volume that a snapshot is to be taken of. Faults: `SnapshotFault`. */
 function sourceOf(
   { informers }: ControllerContext,
   { namespace, name }: { namespace: string; name: string },
@@ -295,12 +303,16 @@ function sourceOf(
   return { claim, volume };
 }
 
-/** Returns the VolumeSnapshotClass that a snapshot names, or the driver's default class. Faults: `Trouble`. */
-async function classFor({ context }: Duty, { spec }: VolumeSnapshot, driver: string): Promise<VolumeSnapshotClass> {
+/** Returns the VolumeSnapshotClass that a snapshot names, or the driver's default class. Faults: `SnapshotFault`. */
+async function classFor(
+  { context }: SnapshotStepContext,
+  { spec }: VolumeSnapshot,
+  driver: string,
+): Promise<VolumeSnapshotClass> {
   const { client } = context;
   const name = spec.volumeSnapshotClassName;
   if (name !== undefined) {
-    const named = await findStored<VolumeSnapshotClass>(client, SNAPSHOT_CLASSES, { name });
+    const named = await findStoredObject<VolumeSnapshotClass>(client, SNAPSHOT_CLASSES, { name });
     if (named === undefined) throw failed(`volumesnapshotclass "${name}" not found`);
     if (named.driver === driver) return named;
     throw failed(`VolumeSnapshotClass ${name} is for the driver ${named.driver}, and the volume is from ${driver}`);
@@ -320,19 +332,22 @@ async function classFor({ context }: Duty, { spec }: VolumeSnapshot, driver: str
   throw failed(`${defaults.length} default snapshot classes were found for the driver ${driver}: ${all}`);
 }
 
-/** Binds a pre-provisioned content to its snapshot. Faults: `Trouble`, if the content refers to another snapshot. */
+/** Binds a pre-provisioned content to its snapshot. Faults: `SnapshotFault`, if the content refers to another snapshot. */
 async function bindContent(
-  { context, term }: Duty,
+  { context, term }: SnapshotStepContext,
   { metadata, spec }: VolumeSnapshot,
   content: VolumeSnapshotContent,
 ): Promise<VolumeSnapshotContent> {
   const { name } = content.metadata;
   const { volumeSnapshotRef: of } = content.spec;
   if (!belongTogether({ metadata, spec }, content))
-    throw new Trouble('SnapshotContentMisbound', `VolumeSnapshotContent [${name}] is bound to a different snapshot`);
+    throw new SnapshotFault(
+      'SnapshotContentMisbound',
+      `VolumeSnapshotContent [${name}] is bound to a different snapshot`,
+    );
   if (spec.source.volumeSnapshotContentName !== undefined && content.spec.source.snapshotHandle === undefined) {
     const why = 'VolumeSnapshotContent is dynamically provisioned while expecting a pre-provisioned one';
-    throw new Trouble('SnapshotContentMismatch', why);
+    throw new SnapshotFault('SnapshotContentMismatch', why);
   }
   if ((of.uid ?? '') !== '') return content;
   const className = spec.volumeSnapshotClassName;
@@ -350,7 +365,11 @@ async function bindContent(
 }
 
 /** Copies the content's status into the snapshot's status. */
-async function showContent(duty: Duty, snapshot: VolumeSnapshot, content: VolumeSnapshotContent): Promise<void> {
+async function showContent(
+  duty: SnapshotStepContext,
+  snapshot: VolumeSnapshot,
+  content: VolumeSnapshotContent,
+): Promise<void> {
   const { context } = duty;
   const { creationTime, readyToUse = false, restoreSize, error } = content.status ?? {};
   const { error: _before, ...before } = snapshot.status ?? {};
@@ -375,7 +394,11 @@ const binaryText = (bytes: number | bigint): string =>
   formatQuantity({ ...parseQuantity(String(bytes)), format: 'BinarySI' });
 
 /** Reports an error in the snapshot's status and as an Event. Returns the time at which that error began. */
-async function showTrouble(duty: Duty, snapshot: VolumeSnapshot, { reason, message }: Trouble): Promise<string> {
+async function reportSnapshotError(
+  duty: SnapshotStepContext,
+  snapshot: VolumeSnapshot,
+  { reason, message }: SnapshotFault,
+): Promise<string> {
   recordEvent(duty.context, snapshot, { type: 'Warning', reason, message });
   const now = formatTime(duty.context.clock.wallMs());
   const { error } = snapshot.status ?? {};
@@ -386,7 +409,7 @@ async function showTrouble(duty: Duty, snapshot: VolumeSnapshot, { reason, messa
 
 /** Writes the snapshot's status if it differs, and returns true if it did. */
 async function writeStatus(
-  { context, term }: Duty,
+  { context, term }: SnapshotStepContext,
   snapshot: VolumeSnapshot,
   status: NonNullable<VolumeSnapshot['status']>,
 ): Promise<boolean> {
@@ -401,7 +424,7 @@ async function writeStatus(
 
 /** Finalizes a deleted snapshot. With deletionPolicy Delete, the snapshot remains until its content is deleted. */
 async function endSnapshot(
-  duty: Duty,
+  duty: SnapshotStepContext,
   snapshot: VolumeSnapshot,
   content: VolumeSnapshotContent | undefined,
 ): Promise<void> {
@@ -411,7 +434,7 @@ async function endSnapshot(
   const its = content !== undefined && belongTogether(snapshot, content) ? content : undefined;
   const isUsed = context.informers
     .whole<PersistentVolumeClaim>(VOLUME_CLAIMS)
-    .byIndex(VOLUME_SOURCE, `snapshot/${namespace}/${name}`)
+    .byIndex(VOLUME_SOURCE_INDEX, `snapshot/${namespace}/${name}`)
     .some((claim) => isOlder(claim, metadata.deletionTimestamp));
   if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_IS_SOURCE)) {
     const message = 'Snapshot is being used to restore a PVC';
@@ -433,7 +456,10 @@ async function endSnapshot(
 }
 
 /** Annotates a content to allow the deletion of its data. Returns true if the annotation is new. */
-async function markDeleted({ context, term }: Duty, { metadata }: VolumeSnapshotContent): Promise<boolean> {
+async function markDeleted(
+  { context, term }: SnapshotStepContext,
+  { metadata }: VolumeSnapshotContent,
+): Promise<boolean> {
   if (metadata.annotations?.[BEING_DELETED] !== undefined) return false;
   const { name = '', uid = '' } = metadata;
   const body = { metadata: { uid, annotations: { [BEING_DELETED]: 'yes' } } };
@@ -442,7 +468,7 @@ async function markDeleted({ context, term }: Duty, { metadata }: VolumeSnapshot
 }
 
 /** Reconciles a content as snapshot-controller does. Returns true if that changed the content. */
-async function keepContent(duty: Duty, content: VolumeSnapshotContent): Promise<boolean> {
+async function reconcileContent(duty: SnapshotStepContext, content: VolumeSnapshotContent): Promise<boolean> {
   const { context, term } = duty;
   const { metadata, spec } = content;
   const { finalizers = [], deletionTimestamp } = metadata;
@@ -453,7 +479,7 @@ async function keepContent(duty: Duty, content: VolumeSnapshotContent): Promise<
   }
   const { namespace, name = '', uid = '' } = spec.volumeSnapshotRef;
   if (uid === '') return false;
-  const snapshot = await findStored<VolumeSnapshot>(context.client, SNAPSHOTS, { namespace, name });
+  const snapshot = await findStoredObject<VolumeSnapshot>(context.client, SNAPSHOTS, { namespace, name });
   if (snapshot?.metadata.uid === uid) return false;
   // The content itself remains until a user deletes it, because a missing snapshot may be restored from a backup.
   return await markDeleted(duty, content);

@@ -4,7 +4,7 @@
  */
 import {
   ATTACHMENT_FINALIZER,
-  type AttachmentFacts,
+  type VolumeAttachmentInput,
   type AttachmentIntent,
   ATTACHMENT_STATES,
   type AttachmentPlan,
@@ -13,11 +13,11 @@ import {
 import { abilitiesOf, attachedFor } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_DRIVERS, CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
-import type { Act } from '../acts.ts';
+import type { IntentContext } from '../acts.ts';
 import { defineController } from '../define-controller.ts';
 import type { Informers } from '../informers.ts';
-import type { Wake } from '../wakes.ts';
-import { callDriver, followDrivers, makerOf, secretOf, capabilityOnNode } from './calls.ts';
+import type { WakeSource } from '../wakes.ts';
+import { callDriver, watchCsiDrivers, chooseCsiDriverNode, readCsiSecret, capabilityOnNode } from './calls.ts';
 import { isLeftToSidecar } from './sidecars.ts';
 
 /**
@@ -26,7 +26,12 @@ import { isLeftToSidecar } from './sidecars.ts';
  */
 const NODE_ID = 'csi.alpha.kubernetes.io/node-id';
 
-export const volumeAttachments = defineController<VolumeAttachment, AttachmentFacts, AttachmentPlan, AttachmentIntent>({
+export const volumeAttachmentController = defineController<
+  VolumeAttachment,
+  VolumeAttachmentInput,
+  AttachmentPlan,
+  AttachmentIntent
+>({
   kind: 'VolumeAttachment',
   apiVersion: 'storage.k8s.io/v1',
   resource: VOLUME_ATTACHMENTS,
@@ -82,10 +87,14 @@ export const volumeAttachments = defineController<VolumeAttachment, AttachmentFa
   },
 });
 
-function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment): AttachmentFacts['by'] {
+function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment): VolumeAttachmentInput['by'] {
   const { attacher: driver } = spec;
   const isOurs = metadata.finalizers?.includes(ATTACHMENT_FINALIZER) === true;
-  const node = makerOf(informers, { driver, ability: 'attach', sidecar: isOurs ? undefined : 'csi-attacher' });
+  const node = chooseCsiDriverNode(informers, {
+    driver,
+    ability: 'attach',
+    sidecar: isOurs ? undefined : 'csi-attacher',
+  });
   if (node !== undefined) return { is: 'driver', node };
   const abilities = informers
     .whole<CSINode>(CSI_NODES)
@@ -98,19 +107,19 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
   return { is: needsNone && !isLeftToSidecar(informers, driver, 'csi-attacher') ? 'nobody' : 'cluster' };
 }
 
-function volumeOf({ object, context }: Act<VolumeAttachment>): PersistentVolume | undefined {
+function volumeOf({ object, context }: IntentContext<VolumeAttachment>): PersistentVolume | undefined {
   const { persistentVolumeName = '' } = object.spec.source;
   return context.informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, persistentVolumeName);
 }
 
-async function requestOf(act: Act<VolumeAttachment>) {
+async function requestOf(act: IntentContext<VolumeAttachment>) {
   const { object, context } = act;
   const { attacher: driver, source } = object.spec;
   const volume = volumeOf(act);
   if (volume?.spec?.csi === undefined) throw new Error(`persistentvolume "${source.persistentVolumeName}" not found`);
   const { volumeHandle, controllerPublishSecretRef } = volume.spec.csi;
   const nodeId = object.metadata.annotations?.[NODE_ID] ?? nodeIdOf(object, context.informers);
-  const secrets = await secretOf(context, controllerPublishSecretRef);
+  const secrets = await readCsiSecret(context, controllerPublishSecretRef);
   return { volume, driver, request: { volumeId: volumeHandle, nodeId, secrets } };
 }
 
@@ -126,9 +135,9 @@ function nodeIdOf({ spec: { attacher, nodeName } }: VolumeAttachment, informers:
 }
 
 /** Wakes the VolumeAttachments when a driver appears, since they may have been waiting for it. */
-function byCsiNodes(): Wake {
+function byCsiNodes(): WakeSource {
   return (informers, wake) => {
-    followDrivers(informers, () => {
+    watchCsiDrivers(informers, () => {
       for (const { metadata } of informers.whole<VolumeAttachment>(VOLUME_ATTACHMENTS).list())
         wake(metadata.name ?? '');
     });

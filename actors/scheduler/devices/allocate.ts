@@ -17,7 +17,7 @@ import type {
 } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
-import { commonPlace, type DevicePools, type PooledDevice } from './pools.ts';
+import { commonNodeSelector, type DevicePools, type PooledDevice } from './pools.ts';
 
 /** The maximum number of devices per claim, as in Kubernetes. */
 export const CLAIM_DEVICES_MAX = 32;
@@ -26,16 +26,16 @@ export const CLAIM_DEVICES_MAX = 32;
  * Without the limit, an unsatisfiable claim could be searched for hours. The limit does not apply before the first
  * backtrack.
  */
-export const TRIES_MAX = 10_000;
+export const DEVICE_SEARCH_TRIES_MAX = 10_000;
 
-export interface Stock {
+export interface DeviceInventory {
   readonly pools: DevicePools;
   deviceClass(name: string): DeviceClass | undefined;
   /** Returns true if the device is allocated to a claim, or is about to be. */
   isTaken(id: string): boolean;
 }
 
-export type Allocated =
+export type DeviceAllocationOutcome =
   | { readonly results: readonly AllocationResult[] }
   /** `isGivenUp` is true if the search stopped at its limit before it had tried all combinations. */
   | { readonly why: string; readonly isGivenUp: boolean };
@@ -63,7 +63,11 @@ interface Pick {
  * Allocates devices for the claims on a node. Returns one result per claim, in the same order, or the reason for the
  * failure (`why`, which follows a node count in the FailedScheduling message).
  */
-export function allocate(claims: readonly ResourceClaim[], node: Node, stock: Stock): Allocated {
+export function allocateDevices(
+  claims: readonly ResourceClaim[],
+  node: Node,
+  stock: DeviceInventory,
+): DeviceAllocationOutcome {
   const search = new Search(claims, node, stock);
   return search.run() ? { results: search.results() } : { why: search.why, isGivenUp: search.isGivenUp };
 }
@@ -72,7 +76,7 @@ class Search {
   why = 'cannot allocate all claims';
   readonly #claims: readonly ResourceClaim[];
   readonly #node: Node;
-  readonly #stock: Stock;
+  readonly #stock: DeviceInventory;
   readonly #devices: readonly PooledDevice[];
   readonly #requests: readonly { claim: number; options: readonly Option[] }[];
   readonly #suitable = new Map<Wish, readonly PooledDevice[]>();
@@ -83,7 +87,7 @@ class Search {
   #tries = 0;
   #hasGivenBack = false;
 
-  constructor(claims: readonly ResourceClaim[], node: Node, stock: Stock) {
+  constructor(claims: readonly ResourceClaim[], node: Node, stock: DeviceInventory) {
     this.#claims = claims;
     this.#node = node;
     this.#stock = stock;
@@ -99,14 +103,14 @@ class Search {
   }
 
   get isGivenUp(): boolean {
-    return this.#tries > TRIES_MAX;
+    return this.#tries > DEVICE_SEARCH_TRIES_MAX;
   }
 
   results(): AllocationResult[] {
     return this.#claims.map((claim, index) => {
       const picks = this.#picks.filter((pick) => pick.claim === index);
       const config = configOf(claim, picks, this.#stock);
-      const nodeSelector = commonPlace(
+      const nodeSelector = commonNodeSelector(
         picks.map(({ device }) => device),
         this.#node,
       );
@@ -258,7 +262,11 @@ function resultOf({ option, device }: Pick): NonNullable<NonNullable<AllocationR
 /**
  * Returns the configuration of an allocation. That of the DeviceClasses comes first, so that the claim's overrides it.
  */
-function configOf({ spec }: ResourceClaim, picks: readonly Pick[], stock: Stock): DeviceAllocationConfiguration[] {
+function configOf(
+  { spec }: ResourceClaim,
+  picks: readonly Pick[],
+  stock: DeviceInventory,
+): DeviceAllocationConfiguration[] {
   const options = new Map(picks.map(({ option }) => [option.name, option]));
   const fromClass = [...options.values()].flatMap(({ name, wish }) =>
     (stock.deviceClass(wish.deviceClassName)?.spec.config ?? []).map((config) => ({

@@ -7,27 +7,32 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
-import type { Binding } from '../binder.ts';
+import type { PodBinding } from '../binder.ts';
 import type { PodInfo } from '../pod-info.ts';
-import { writeSurely, type Errand } from '../sure-writes.ts';
-import { RESOURCE_CLAIMS } from './copies.ts';
-import { type Devices, PODS_OF_CLAIM_MAX } from './devices.ts';
+import { writeUntilOutcomeKnown, type LeaderWriteContext } from '../sure-writes.ts';
+import { RESOURCE_CLAIMS_RESOURCE } from './copies.ts';
+import { CLAIM_CONSUMERS_MAX, type DeviceTracker } from './devices.ts';
 
-export interface ClaimWriter {
+export interface ResourceClaimWriter {
   /**
    * Reserves the claims, and returns the bindings whose claims were all reserved. `failed` is called for the others.
    */
   reserve(
-    bindings: readonly Binding[],
-    errand: Errand,
-    failed: (binding: Binding, error: unknown) => void,
-  ): Promise<Binding[]>;
+    bindings: readonly PodBinding[],
+    errand: LeaderWriteContext,
+    failed: (binding: PodBinding, error: unknown) => void,
+  ): Promise<PodBinding[]>;
 }
 
 /** The Pods for which each claim is to be reserved, keyed by the claim's `namespace/name`. */
 type Users = ReadonlyMap<string, ReadonlySet<PodInfo>>;
 
-export function createClaimWriter(setup: { client: Client; clock: Clock; log: Log; devices: Devices }): ClaimWriter {
+export function createClaimWriter(setup: {
+  client: Client;
+  clock: Clock;
+  log: Log;
+  devices: DeviceTracker;
+}): ResourceClaimWriter {
   const { client, clock, log, devices } = setup;
 
   /** Returns the errors by claim. Written claims are put into `devices` at once, before the watch delivers them. */
@@ -60,7 +65,7 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
     const slash = key.indexOf('/');
     try {
       const options = { namespace: key.slice(0, slash) };
-      devices.setClaim(await client.get<ResourceClaim>(RESOURCE_CLAIMS, key.slice(slash + 1), options));
+      devices.setClaim(await client.get<ResourceClaim>(RESOURCE_CLAIMS_RESOURCE, key.slice(slash + 1), options));
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
     }
@@ -70,7 +75,7 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
    * Each write is conditional on one version of its claim, so the response to a retry shows whether an earlier attempt
    * took effect or never will. A new leader starts with all writes of the previous one, so it need not resolve them.
    */
-  const write = async (users: Users, errand: Errand): Promise<Map<PodInfo, Error>> => {
+  const write = async (users: Users, errand: LeaderWriteContext): Promise<Map<PodInfo, Error>> => {
     const onDoubt = (error: unknown): void =>
       log.warn('nobody knows whether devices were put on record; their Pods wait until that is clear', {
         claims: [...users.keys()].slice(0, 10).join(', '),
@@ -83,7 +88,7 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
       return refused;
     };
     try {
-      return await writeSurely(attempt, errand, { clock, onDoubt });
+      return await writeUntilOutcomeKnown(attempt, errand, { clock, onDoubt });
     } catch (error) {
       return new Map([...users.values()].flatMap((pods) => [...pods].map((info) => [info, error as Error])));
     }
@@ -98,7 +103,7 @@ export function createClaimWriter(setup: { client: Client; clock: Clock; log: Lo
           if (claim !== undefined) users.set(claim, (users.get(claim) ?? new Set()).add(info));
       }
       const refused = await write(users, errand);
-      const ready: Binding[] = [];
+      const ready: PodBinding[] = [];
       for (const binding of bindings) {
         devices.settled(binding.info.uid);
         const error = refused.get(binding.info);
@@ -116,7 +121,7 @@ const refusal = (key: string, error: unknown): Error => new Error(`resourceclaim
  * Builds the writes that add the protection finalizer to claims that lack it, so that they are not deleted while Pods
  * use them.
  */
-function protectionWrites(users: Users, devices: Devices): Map<string, Write> {
+function protectionWrites(users: Users, devices: DeviceTracker): Map<string, Write> {
   const writes = new Map<string, Write>();
   for (const key of users.keys()) {
     const { metadata } = devices.claim(key) ?? {};
@@ -124,13 +129,18 @@ function protectionWrites(users: Users, devices: Devices): Map<string, Write> {
     const { namespace = '', name = '', uid = '' } = metadata;
     const body = { metadata: { uid, finalizers: [CLAIM_PROTECTION] } };
     const patch = { type: 'strategic', body } as const;
-    writes.set(key, { verb: 'patch', resource: RESOURCE_CLAIMS, namespace, name, patch });
+    writes.set(key, { verb: 'patch', resource: RESOURCE_CLAIMS_RESOURCE, namespace, name, patch });
   }
   return writes;
 }
 
 /** The writes that reserve claims for their Pods. Claims that cannot be reserved are added to `errors`. */
-function reservations(options: { users: Users; devices: Devices; errors: Map<string, unknown>; wallMs: number }): {
+function reservations(options: {
+  users: Users;
+  devices: DeviceTracker;
+  errors: Map<string, unknown>;
+  wallMs: number;
+}): {
   writes: Map<string, Write>;
   /** The Pods that cannot be added because a claim has reached its maximum number of consumers. */
   refused: Map<PodInfo, Error>;
@@ -146,12 +156,12 @@ function reservations(options: { users: Users; devices: Devices; errors: Map<str
     if (claim === undefined || errors.has(key)) continue;
     const { reservedFor = [] } = claim.status ?? {};
     const more = [...pods].filter(({ uid }) => !reservedFor.some((one) => one.uid === uid));
-    const room = Math.max(0, PODS_OF_CLAIM_MAX - reservedFor.length);
+    const room = Math.max(0, CLAIM_CONSUMERS_MAX - reservedFor.length);
     for (const info of more.slice(room))
-      refused.set(info, refusal(key, new Error(`it is in use by ${PODS_OF_CLAIM_MAX} pods`)));
+      refused.set(info, refusal(key, new Error(`it is in use by ${CLAIM_CONSUMERS_MAX} pods`)));
     const object = reserved(claim, more.slice(0, room), { ...allocation, allocationTimestamp: formatTime(wallMs) });
     if (object !== undefined)
-      writes.set(key, { verb: 'update', resource: RESOURCE_CLAIMS, subresource: 'status', object });
+      writes.set(key, { verb: 'update', resource: RESOURCE_CLAIMS_RESOURCE, subresource: 'status', object });
   }
   return { writes, refused };
 }
@@ -173,13 +183,13 @@ function reserved(
  * Builds the writes that deallocate the claims of an unschedulable Pod, so that they no longer tie it to a node. Claims
  * that other Pods use are left alone.
  */
-export function releaseWrites({ devices: own, uid }: PodInfo, devices: Devices): Write[] {
+export function buildClaimReleaseWrites({ devices: own, uid }: PodInfo, devices: DeviceTracker): Write[] {
   return own.flatMap(({ claim: key }): Write[] => {
     const claim = key === undefined ? undefined : devices.claim(key);
     const { allocation, reservedFor = [] } = claim?.status ?? {};
     if (claim === undefined || allocation === undefined || reservedFor.some((one) => one.uid !== uid)) return [];
     const { allocation: _given, reservedFor: _users, ...status } = claim.status ?? {};
     const object: ResourceClaim = { ...claim, status };
-    return [{ verb: 'update', resource: RESOURCE_CLAIMS, subresource: 'status', object }];
+    return [{ verb: 'update', resource: RESOURCE_CLAIMS_RESOURCE, subresource: 'status', object }];
   });
 }

@@ -4,21 +4,21 @@ import type { DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { Devices } from './devices.ts';
+import { DeviceTracker } from './devices.ts';
 
 const refOf = (resource: string): ResourceRef => ({ group: 'resource.k8s.io', version: 'v1', resource });
-export const RESOURCE_CLAIMS = refOf('resourceclaims');
+export const RESOURCE_CLAIMS_RESOURCE = refOf('resourceclaims');
 
-export interface DeviceCopies extends Pick<Informer<never>, 'start' | 'stop'> {
+export interface DeviceInformers extends Pick<Informer<never>, 'start' | 'stop'> {
   caughtUp(): Promise<unknown>;
-  readonly devices: Devices;
+  readonly devices: DeviceTracker;
   /** Registers a handler for every change, including those that free no device. */
   onAny(this: void, handler: () => void): void;
 }
 
-export function createDeviceCopies(cache: Cache, onChange: () => void): DeviceCopies {
-  const devices = new Devices();
-  const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS);
+export function createDeviceInformers(cache: Cache, onChange: () => void): DeviceInformers {
+  const devices = new DeviceTracker();
+  const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS_RESOURCE);
   const classes = cache.whole<DeviceClass>(refOf('deviceclasses'));
   const slices = cache.whole<ResourceSlice>(refOf('resourceslices'));
   const all = [claims, classes, slices];

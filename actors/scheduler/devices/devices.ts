@@ -7,11 +7,11 @@
 import type { AllocationResult, DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodInfo } from '../pod-info.ts';
-import { allocate, type Stock } from './allocate.ts';
+import { allocateDevices, type DeviceInventory } from './allocate.ts';
 import { deviceId, DevicePools } from './pools.ts';
 
 /** The maximum number of Pods that may use one claim at a time, as in Kubernetes. */
-export const PODS_OF_CLAIM_MAX = 256;
+export const CLAIM_CONSUMERS_MAX = 256;
 
 export interface DeviceLists {
   claims: readonly ResourceClaim[];
@@ -29,7 +29,7 @@ interface Planned {
 const keyOf = ({ metadata }: ResourceClaim): string => `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
 const revisionOf = ({ metadata }: ResourceClaim): number => Number(metadata.resourceVersion ?? 0);
 
-export class Devices implements Stock {
+export class DeviceTracker implements DeviceInventory {
   readonly #claims = new Map<string, ResourceClaim>();
   readonly #classes = new Map<string, DeviceClass>();
   readonly #slices = new Map<string, ResourceSlice>();
@@ -127,7 +127,7 @@ export class Devices implements Stock {
     const keys = pod.devices.flatMap(({ claim }) => claim ?? []);
     const open = keys.filter((key) => this.allocationOf(key) === undefined);
     const claims = open.flatMap((key) => this.#claims.get(key) ?? []);
-    const allocated = claims.length === 0 ? undefined : allocate(claims, node, this);
+    const allocated = claims.length === 0 ? undefined : allocateDevices(claims, node, this);
     if (allocated !== undefined && 'results' in allocated)
       for (const [index, allocation] of allocated.results.entries())
         this.#planned.set(open[index] ?? '', { allocation, pods: new Set() });

@@ -104,10 +104,10 @@ function consumptionOf({ consumesCounters = [] }: Device): PooledDevice['consume
 }
 
 function isWithin({ allNodes, nodeSelector }: Place, node: Node): boolean {
-  return allNodes === true || (nodeSelector !== undefined && isSelected(nodeSelector, node));
+  return allNodes === true || (nodeSelector !== undefined && nodeMatchesSelector(nodeSelector, node));
 }
 
-export function isSelected({ nodeSelectorTerms }: NodeSelector, node: Node): boolean {
+export function nodeMatchesSelector({ nodeSelectorTerms }: NodeSelector, node: Node): boolean {
   return nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 
@@ -115,7 +115,7 @@ export function isSelected({ nodeSelectorTerms }: NodeSelector, node: Node): boo
  * Returns a selector for the nodes on which all these devices can be used; undefined means all nodes. `node` is one
  * such node.
  */
-export function commonPlace(devices: readonly PooledDevice[], node: Node): NodeSelector | undefined {
+export function commonNodeSelector(devices: readonly PooledDevice[], node: Node): NodeSelector | undefined {
   if (devices.some(({ place }) => (place.nodeName ?? '') !== ''))
     return {
       nodeSelectorTerms: [

@@ -4,26 +4,26 @@
  */
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { NodeSelector } from '#src/api/objects/placement.ts';
-import { allocate } from '../devices/allocate.ts';
-import { type Devices, PODS_OF_CLAIM_MAX } from '../devices/devices.ts';
-import { isSelected } from '../devices/pools.ts';
-import type { Plugin, Refusal } from '../framework.ts';
+import { allocateDevices } from '../devices/allocate.ts';
+import { CLAIM_CONSUMERS_MAX, type DeviceTracker } from '../devices/devices.ts';
+import { nodeMatchesSelector } from '../devices/pools.ts';
+import type { FilterFailure, SchedulerPlugin } from '../framework.ts';
 import type { PodInfo } from '../pod-info.ts';
 
-export const ELSEWHERE = { reasons: ['node(s) had no available volume zone'], unresolvable: true };
+export const VOLUME_ZONE_MISMATCH = { reasons: ['node(s) had no available volume zone'], unresolvable: true };
 
 /**
  * The maximum number of nodes per Pod on which the device search may hit its limit. Each blocks the event loop for a
  * few milliseconds.
  */
 const GIVEN_UP_MAX = 3;
-const TOO_MANY: Refusal = { reasons: ['too many combinations of devices to try'], unresolvable: true };
+const TOO_MANY: FilterFailure = { reasons: ['too many combinations of devices to try'], unresolvable: true };
 
 /** The reason for a claim whose devices are on another node. */
-export const CLAIM_ELSEWHERE = 'resourceclaim not available on the node';
-const DEVICES_ELSEWHERE: Refusal = { reasons: [CLAIM_ELSEWHERE], unresolvable: true };
+export const CLAIM_NOT_ON_NODE_REASON = 'resourceclaim not available on the node';
+const DEVICES_ELSEWHERE: FilterFailure = { reasons: [CLAIM_NOT_ON_NODE_REASON], unresolvable: true };
 
-export const dynamicResources: Plugin = {
+export const dynamicResourcesPlugin: SchedulerPlugin = {
   name: 'DynamicResources',
   filter(pod, { devices }) {
     if (pod.devices.length === 0 || devices === undefined) return undefined;
@@ -37,13 +37,13 @@ export const dynamicResources: Plugin = {
       if (allocation?.nodeSelector !== undefined) places.push(allocation.nodeSelector);
       if (allocation === undefined && claim !== undefined) open.push(claim);
     }
-    const refusals = new Map<string, Refusal>();
+    const refusals = new Map<string, FilterFailure>();
     let givenUp = 0;
     return {
       refuse({ node }) {
-        if (!places.every((place) => isSelected(place, node))) return DEVICES_ELSEWHERE;
+        if (!places.every((place) => nodeMatchesSelector(place, node))) return DEVICES_ELSEWHERE;
         if (givenUp >= GIVEN_UP_MAX) return TOO_MANY;
-        const allocated = open.length === 0 ? undefined : allocate(open, node, devices);
+        const allocated = open.length === 0 ? undefined : allocateDevices(open, node, devices);
         if (allocated === undefined || 'results' in allocated) return undefined;
         if (allocated.isGivenUp) givenUp += 1;
         const refusal = refusals.get(allocated.why) ?? { reasons: [allocated.why], unresolvable: true };
@@ -54,7 +54,7 @@ export const dynamicResources: Plugin = {
   },
   mayHelp: (_pod, { type }) => type === 'devices' || type === 'node',
   remedy: (pod, reason, { devices }) =>
-    reason === CLAIM_ELSEWHERE
+    reason === CLAIM_NOT_ON_NODE_REASON
       ? 'make the node with the devices of its claim available to the Pod'
       : devices && missing(pod, devices),
 };
@@ -62,15 +62,15 @@ export const dynamicResources: Plugin = {
 function obstacleOf(
   { uid }: PodInfo,
   { name, key, claim }: { name: string; key: string | undefined; claim: ResourceClaim | undefined },
-  devices: Devices,
+  devices: DeviceTracker,
 ): string | undefined {
   if (key === undefined) return `waiting for the ResourceClaim of pod claim "${name}" to be created`;
   const shown = `resourceclaim "${key.slice(key.indexOf('/') + 1)}"`;
   if (claim === undefined) return `${shown} not found`;
   if (claim.metadata.deletionTimestamp !== undefined) return `${shown} is being deleted`;
   const { reservedFor = [] } = claim.status ?? {};
-  if (reservedFor.length >= PODS_OF_CLAIM_MAX && !reservedFor.some((one) => one.uid === uid))
-    return `${shown} is in use by ${PODS_OF_CLAIM_MAX} pods`;
+  if (reservedFor.length >= CLAIM_CONSUMERS_MAX && !reservedFor.some((one) => one.uid === uid))
+    return `${shown} is in use by ${CLAIM_CONSUMERS_MAX} pods`;
   for (const { name: request, exactly, firstAvailable = [] } of claim.spec.devices?.requests ?? [])
     for (const { deviceClassName } of exactly === undefined ? firstAvailable : [exactly])
       if (devices.deviceClass(deviceClassName) === undefined)
@@ -79,7 +79,7 @@ function obstacleOf(
 }
 
 /** Reports how many devices exist and how many are free, so that users know whether to wait or to correct the claim. */
-function missing(pod: PodInfo, devices: Devices): string {
+function missing(pod: PodInfo, devices: DeviceTracker): string {
   const all = devices.pools.all();
   const free = all.filter(({ id }) => !devices.isTaken(id)).length;
   const wanted = pod.devices.flatMap(({ claim }) =>

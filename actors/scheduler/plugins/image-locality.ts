@@ -1,14 +1,14 @@
 /**
  * Prefers nodes that already have the Pod's images. Large images count more, and images that few nodes have count less.
  */
-import { type Plugin, SCORE_MAX } from '../framework.ts';
+import { NODE_SCORE_MAX, type SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 
 const MEGABYTE = 1024 * 1024;
 const SMALL_BYTES = 23 * MEGABYTE;
 const LARGE_BYTES_PER_IMAGE = 1_000 * MEGABYTE;
 
-export const imageLocality: Plugin = {
+export const imageLocalityPlugin: SchedulerPlugin = {
   name: 'ImageLocality',
   score({ pod: { spec } }, snapshot) {
     const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
@@ -27,7 +27,7 @@ export const imageLocality: Plugin = {
         let bytes = 0;
         for (const [name, share] of shares) bytes += Math.floor(sizeOn(node, name) * share);
         const counted = Math.min(Math.max(bytes, SMALL_BYTES), most);
-        return Math.floor((SCORE_MAX * (counted - SMALL_BYTES)) / (most - SMALL_BYTES));
+        return Math.floor((NODE_SCORE_MAX * (counted - SMALL_BYTES)) / (most - SMALL_BYTES));
       },
     };
   },

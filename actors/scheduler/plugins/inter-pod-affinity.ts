@@ -2,17 +2,17 @@
  * Places a Pod near other Pods or away from them, according to its own affinity terms and those of Pods that are
  * already placed.
  */
-import { type Plugin, SCORE_MAX } from '../framework.ts';
+import { NODE_SCORE_MAX, type SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
 import type { PodSelection } from '../selection.ts';
-import type { Snapshot } from '../snapshot.ts';
+import type { SchedulerSnapshot } from '../snapshot.ts';
 
 const NOT_NEAR = { reasons: ["node(s) didn't match pod affinity rules"], unresolvable: true };
 const NOT_APART = { reasons: ["node(s) didn't match pod anti-affinity rules"], unresolvable: false };
 const KEPT_AWAY = { reasons: ["node(s) didn't satisfy existing pods anti-affinity rules"], unresolvable: false };
 
-export const interPodAffinity: Plugin = {
+export const interPodAffinityPlugin: SchedulerPlugin = {
   name: 'InterPodAffinity',
   filter(pod, snapshot) {
     const repelling = snapshot.repelling(pod);
@@ -73,7 +73,7 @@ export const interPodAffinity: Plugin = {
         }
         const range = most - least;
         for (let i = 0; i < scores.length; i += 1) {
-          scores[i] = range > 0 ? Math.floor((SCORE_MAX * ((scores[i] ?? 0) - least)) / range) : 0;
+          scores[i] = range > 0 ? Math.floor((NODE_SCORE_MAX * ((scores[i] ?? 0) - least)) / range) : 0;
         }
       },
     };
@@ -105,7 +105,7 @@ interface Wish {
   podsIn(domain: string): number;
 }
 
-function wishesOf(pod: PodInfo, snapshot: Snapshot): Wish[] {
+function wishesOf(pod: PodInfo, snapshot: SchedulerSnapshot): Wish[] {
   const own = pod.preferred.map(({ term, weight }): Wish => {
     const counts = snapshot.counts({ selection: term, topologyKey: term.topologyKey });
     return { topologyKey: term.topologyKey, weight, podsIn: (domain) => counts.in(domain) };

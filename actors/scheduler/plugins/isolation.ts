@@ -3,14 +3,14 @@
  * there would reject them.
  */
 import { isolatedLevelOf, runsProcesses } from '#src/api/isolation.ts';
-import type { Plugin } from '../framework.ts';
+import type { SchedulerPlugin } from '../framework.ts';
 
 const NO_CONTAINERS = {
   reasons: ['node(s) use the process runtime, which cannot enforce PodSecurity'],
   unresolvable: true,
 };
 
-export const isolation: Plugin = {
+export const podIsolationPlugin: SchedulerPlugin = {
   name: 'Isolation',
   filter({ pod }) {
     if (isolatedLevelOf(pod) === undefined) return undefined;

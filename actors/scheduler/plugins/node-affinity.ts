@@ -1,11 +1,11 @@
 /** The plugin for spec.nodeSelector and node affinity: the nodes that a Pod requires, and those that it prefers. */
 import { matchesNodeSelection, matchesTerm } from '#src/api/node-fit.ts';
 import type { NodeSelectorTerm } from '#src/api/objects/placement.ts';
-import { normalizeByMax, type Plugin } from '../framework.ts';
+import { normalizeByMax, type SchedulerPlugin } from '../framework.ts';
 
 const NO_MATCH = { reasons: ["node(s) didn't match Pod's node affinity/selector"], unresolvable: true };
 
-export const nodeAffinity: Plugin = {
+export const nodeAffinityPlugin: SchedulerPlugin = {
   name: 'NodeAffinity',
   remembered: ['filter'],
   filter({ pod }) {
@@ -52,7 +52,7 @@ function namesOf(terms: readonly NodeSelectorTerm[]): string[] | undefined {
 const OTHER_NODE = { reasons: ["node(s) didn't match the requested node name"], unresolvable: true };
 
 /** The plugin that restricts a Pod with spec.nodeName to that node. */
-export const nodeName: Plugin = {
+export const nodeNamePlugin: SchedulerPlugin = {
   name: 'NodeName',
   remembered: ['filter'],
   filter({ pod }) {

@@ -1,10 +1,10 @@
 /** Rejects nodes on which a requested host port is in use. 0.0.0.0 conflicts with every address. */
 import { isTaken } from '#src/api/host-ports.ts';
-import type { Plugin } from '../framework.ts';
+import type { SchedulerPlugin } from '../framework.ts';
 
 const TAKEN = { reasons: ["node(s) didn't have free ports for the requested pod ports"], unresolvable: false };
 
-export const nodePorts: Plugin = {
+export const nodePortsPlugin: SchedulerPlugin = {
   name: 'NodePorts',
   remembered: ['filter'],
   filter({ hostPorts }) {

@@ -1,7 +1,7 @@
 /** Prefers nodes on which CPU and memory fill up evenly, so that neither is left over. */
-import type { Plugin } from '../framework.ts';
+import type { SchedulerPlugin } from '../framework.ts';
 
-export const nodeResourcesBalancedAllocation: Plugin = {
+export const balancedAllocationPlugin: SchedulerPlugin = {
   name: 'NodeResourcesBalancedAllocation',
   remembered: ['score'],
   score: ({ requests, wants }) => {

@@ -4,7 +4,7 @@
  */
 import { binaryQuantity } from '#src/api/quantity.ts';
 import { canonicalQuantity } from '#src/api/scalars.ts';
-import type { NodeFilter, Plugin, Refusal } from '../framework.ts';
+import type { FilterFailure, NodeFilter, SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
 
@@ -18,8 +18,8 @@ function quantityText(name: string, amount: number): string {
 
 function filter({ wants }: PodInfo): NodeFilter {
   // Share the rejection objects, since thousands of nodes lack the same resources.
-  const refusals = new Map<string, Refusal>();
-  const lacking = (node: NodeInfo): Refusal => {
+  const refusals = new Map<string, FilterFailure>();
+  const lacking = (node: NodeInfo): FilterFailure => {
     const reasons: string[] = [];
     let unresolvable = false;
     if (isFull(node)) reasons.push(TOO_MANY);
@@ -51,7 +51,7 @@ function isFull({ allocatable, pods }: NodeInfo): boolean {
 }
 
 /** Builds a score that is the mean of `of(used, offered)` over CPU and memory. A node that offers neither scores 0. */
-function scoreBy(of: (used: number, offered: number) => number): NonNullable<Plugin['score']> {
+function scoreBy(of: (used: number, offered: number) => number): NonNullable<SchedulerPlugin['score']> {
   return ({ scored }) => ({
     score({ allocatable, scored: used }) {
       const [cpu = 0, memory = 0] = [allocatable['cpu'], allocatable['memory']];
@@ -64,7 +64,7 @@ function scoreBy(of: (used: number, offered: number) => number): NonNullable<Plu
   });
 }
 
-const common: Pick<Plugin, 'name' | 'remembered' | 'filter' | 'mayHelp' | 'remedy'> = {
+const common: Pick<SchedulerPlugin, 'name' | 'remembered' | 'filter' | 'mayHelp' | 'remedy'> = {
   name: 'NodeResourcesFit',
   remembered: ['filter', 'score'],
   filter,
@@ -81,7 +81,7 @@ const common: Pick<Plugin, 'name' | 'remembered' | 'filter' | 'mayHelp' | 'remed
 };
 
 /** The NodeResourcesFit plugin with LeastAllocated scoring, kube-scheduler's default. */
-export const nodeResourcesFit: Plugin = {
+export const nodeResourcesFitPlugin: SchedulerPlugin = {
   ...common,
   score: scoreBy((used, offered) => (used > offered ? 0 : Math.floor((100 * (offered - used)) / offered))),
 };
@@ -90,7 +90,7 @@ export const nodeResourcesFit: Plugin = {
 export type ResourceWeights = Readonly<Record<string, number>>;
 
 /** Creates the NodeResourcesFit plugin with MostAllocated scoring, which fills nodes before it uses empty ones. */
-export function mostAllocated(weights: ResourceWeights = { cpu: 1, memory: 1 }): Plugin {
+export function createMostAllocatedPlugin(weights: ResourceWeights = { cpu: 1, memory: 1 }): SchedulerPlugin {
   const counted = Object.entries(weights).filter(([, weight]) => weight > 0);
   return {
     ...common,

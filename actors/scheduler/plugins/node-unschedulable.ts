@@ -1,12 +1,12 @@
 /** Rejects cordoned nodes, unless the Pod tolerates the unschedulable taint. */
 import { tolerates } from '#src/api/node-fit.ts';
 import { UNSCHEDULABLE_TAINT } from '#src/api/well-known.ts';
-import type { Plugin } from '../framework.ts';
+import type { SchedulerPlugin } from '../framework.ts';
 
 const TAINT = { key: UNSCHEDULABLE_TAINT, effect: 'NoSchedule' };
 const CORDONED = { reasons: ['node(s) were unschedulable'], unresolvable: true };
 
-export const nodeUnschedulable: Plugin = {
+export const nodeUnschedulablePlugin: SchedulerPlugin = {
   name: 'NodeUnschedulable',
   remembered: ['filter'],
   filter(pod) {

@@ -4,10 +4,10 @@
  */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { classOf } from '#src/api/volume-binding.ts';
-import type { NodeFilter, Plugin } from '../framework.ts';
+import type { NodeFilter, SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
-import type { Storage } from '../volume-needs.ts';
+import type { SchedulerStorageView } from '../volume-needs.ts';
 
 const FULL = { reasons: ['node(s) exceed max volume count'], unresolvable: false };
 /**
@@ -20,7 +20,7 @@ const NO_DRIVER = { reasons: ['node(s) did not have the CSI driver of a volume']
 /** Maps a unique key of each volume to its driver. */
 type Volumes = Map<string, string>;
 
-export const nodeVolumeLimits: Plugin = {
+export const nodeVolumeLimitsPlugin: SchedulerPlugin = {
   name: 'NodeVolumeLimits',
   filter({ claims }, { storage }): NodeFilter | undefined {
     if (claims.length === 0 || storage.csiNode === undefined) return undefined;
@@ -65,7 +65,7 @@ function countOf(volumes: Volumes, driver: string): number {
  * Returns the volumes of the Pods that are on the node or assumed to be, plus attached volumes that no Pod uses any
  * more.
  */
-function volumesOn({ name, pods }: NodeInfo, storage: Storage): Volumes {
+function volumesOn({ name, pods }: NodeInfo, storage: SchedulerStorageView): Volumes {
   const volumes: Volumes = new Map();
   for (const { claims } of pods) for (const claim of claims) addVolume(volumes, claim, storage);
   for (const { spec } of storage.attachments?.(name) ?? []) {
@@ -75,7 +75,7 @@ function volumesOn({ name, pods }: NodeInfo, storage: Storage): Volumes {
   return volumes;
 }
 
-function addVolume(volumes: Volumes, key: string, storage: Storage): void {
+function addVolume(volumes: Volumes, key: string, storage: SchedulerStorageView): void {
   const slash = key.indexOf('/');
   const claim = storage.claim(key.slice(0, slash), key.slice(slash + 1));
   if (claim === undefined) return;

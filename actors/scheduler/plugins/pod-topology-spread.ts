@@ -6,24 +6,24 @@ import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
 import type { TopologySpreadConstraint } from '#src/api/objects/placement.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
-import type { Counted } from '../domain-counts.ts';
-import { type NodeScore, type Plugin, SCORE_MAX } from '../framework.ts';
+import type { DomainCountQuery } from '../domain-counts.ts';
+import { NODE_SCORE_MAX, type NodeScore, type SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
-import { spreadSelection } from '../selection.ts';
-import type { Snapshot } from '../snapshot.ts';
+import { compileSpreadSelection } from '../selection.ts';
+import type { SchedulerSnapshot } from '../snapshot.ts';
 
 const REASON = "node(s) didn't match pod topology spread constraints";
 const NO_LABEL = { reasons: [`${REASON} (missing required label)`], unresolvable: true };
 const UNEVEN = { reasons: [REASON], unresolvable: false };
 
-export const podTopologySpread: Plugin = {
+export const podTopologySpreadPlugin: SchedulerPlugin = {
   name: 'PodTopologySpread',
   filter(pod, snapshot) {
     const hard = constraintsOf(pod, 'DoNotSchedule');
     if (hard.length === 0) return undefined;
     const rules = hard.map((constraint) => {
-      const selection = spreadSelection(constraint.labelSelector, pod.namespace);
+      const selection = compileSpreadSelection(constraint.labelSelector, pod.namespace);
       const counts = snapshot.counts({ selection, ...domainsOf(pod, constraint, hard) });
       const self = selection.selects({ ...pod, isEnding: false }, snapshot.namespaceLabels) ? 1 : 0;
       return { constraint, counts, self };
@@ -46,7 +46,7 @@ export const podTopologySpread: Plugin = {
     if (soft.length === 0) return undefined;
     const rules = soft.map((constraint) => {
       const { topologyKey, maxSkew, labelSelector } = constraint;
-      const selection = spreadSelection(labelSelector, pod.namespace);
+      const selection = compileSpreadSelection(labelSelector, pod.namespace);
       const counts = snapshot.counts({ selection, ...domainsOf(pod, constraint, soft) });
       const domains = topologyKey === HOSTNAME_LABEL ? fits.length : counts.domains;
       return { topologyKey, maxSkew, counts, weight: weightOf(domains) };
@@ -89,7 +89,11 @@ const ZONE_SKEW_MAX = 5;
  * Scores nodes by Kubernetes' default spread constraints. Kubernetes finds a Pod's siblings through Services and
  * controllers; here they are the Pods of the same owner.
  */
-function siblingScore({ ownerUid }: PodInfo, snapshot: Snapshot, fits: readonly NodeInfo[]): NodeScore | undefined {
+function siblingScore(
+  { ownerUid }: PodInfo,
+  snapshot: SchedulerSnapshot,
+  fits: readonly NodeInfo[],
+): NodeScore | undefined {
   if (ownerUid === undefined) return undefined;
   const there = snapshot.siblings(ownerUid);
   const hostWeight = weightOf(fits.length);
@@ -121,7 +125,8 @@ function normalize(scores: number[], counts?: (index: number) => boolean): void 
   }
   for (let i = 0; i < scores.length; i += 1) {
     if (counts?.(i) === false) scores[i] = 0;
-    else scores[i] = most === 0 ? SCORE_MAX : Math.floor((SCORE_MAX * (most + least - (scores[i] ?? 0))) / most);
+    else
+      scores[i] = most === 0 ? NODE_SCORE_MAX : Math.floor((NODE_SCORE_MAX * (most + least - (scores[i] ?? 0))) / most);
   }
 }
 
@@ -139,7 +144,7 @@ function domainsOf(
   { pod }: PodInfo,
   constraint: TopologySpreadConstraint,
   all: readonly TopologySpreadConstraint[],
-): Omit<Counted, 'selection'> {
+): Omit<DomainCountQuery, 'selection'> {
   const { topologyKey, nodeAffinityPolicy = 'Honor', nodeTaintsPolicy = 'Ignore' } = constraint;
   const { nodeSelector, affinity, tolerations } = pod.spec ?? {};
   const isSelecting = nodeAffinityPolicy === 'Honor' && (nodeSelector ?? affinity?.nodeAffinity) !== undefined;

@@ -1,11 +1,11 @@
 /** Rejects nodes with taints that the Pod does not tolerate. PreferNoSchedule only lowers a node's score. */
 import { toleratesAll } from '#src/api/node-fit.ts';
-import { normalizeByMax, type Plugin } from '../framework.ts';
+import { normalizeByMax, type SchedulerPlugin } from '../framework.ts';
 
 // The message names neither key nor value, as since 1.34.2 (kubernetes#134740): a taint may be meant for the operator only.
 const TAINTED = { reasons: ['node(s) had untolerated taint(s)'], unresolvable: true };
 
-export const taintToleration: Plugin = {
+export const taintTolerationPlugin: SchedulerPlugin = {
   name: 'TaintToleration',
   remembered: ['filter'],
   filter({ pod }) {

@@ -1,14 +1,14 @@
 /** Restricts a Pod to the nodes on which the volumes of its claims exist or can be provisioned. */
-import type { Plugin, Refusal } from '../framework.ts';
-import { volumeNeeds } from '../volume-needs.ts';
+import type { FilterFailure, SchedulerPlugin } from '../framework.ts';
+import { computeVolumeConstraints } from '../volume-needs.ts';
 
-export const volumeBinding: Plugin = {
+export const volumeBindingPlugin: SchedulerPlugin = {
   name: 'VolumeBinding',
   filter(pod, { storage }) {
     if (pod.claims.length === 0) return undefined;
-    const needs = volumeNeeds(pod.pod, storage);
+    const needs = computeVolumeConstraints(pod.pod, storage);
     if (needs.obstacle !== undefined) return { obstacle: needs.obstacle };
-    const refusals = new Map<string, Refusal>();
+    const refusals = new Map<string, FilterFailure>();
     return {
       refuse({ node }) {
         const reason = needs.refuse(node);

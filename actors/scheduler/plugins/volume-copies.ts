@@ -1,7 +1,7 @@
 /** Prefers nodes that have an in-sync copy of the Pod's replicated volumes, because they read from their own disk. */
-import { type Plugin, SCORE_MAX } from '../framework.ts';
+import { NODE_SCORE_MAX, type SchedulerPlugin } from '../framework.ts';
 
-export const volumeCopies: Plugin = {
+export const volumeCopyLocalityPlugin: SchedulerPlugin = {
   name: 'VolumeCopies',
   score({ claims }, { storage }) {
     if (claims.length === 0 || storage.wholeCopies === undefined) return undefined;
@@ -15,7 +15,7 @@ export const volumeCopies: Plugin = {
     if (copies.length === 0) return undefined;
     return {
       score: ({ name }) =>
-        Math.floor((SCORE_MAX * copies.filter((nodes) => nodes.includes(name)).length) / copies.length),
+        Math.floor((NODE_SCORE_MAX * copies.filter((nodes) => nodes.includes(name)).length) / copies.length),
     };
   },
 };

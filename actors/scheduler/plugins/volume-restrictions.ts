@@ -1,5 +1,5 @@
 /** Enforces that a ReadWriteOncePod claim is used by only one Pod at a time in the whole cluster. */
-import type { Plugin } from '../framework.ts';
+import type { SchedulerPlugin } from '../framework.ts';
 
 const TAKEN = {
   reasons: [
@@ -8,7 +8,7 @@ const TAKEN = {
   unresolvable: false,
 };
 
-export const volumeRestrictions: Plugin = {
+export const volumeRestrictionsPlugin: SchedulerPlugin = {
   name: 'VolumeRestrictions',
   filter({ claims }, snapshot) {
     const exclusive = claims.filter((claim) => {

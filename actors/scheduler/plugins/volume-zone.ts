@@ -1,13 +1,13 @@
 /** Restricts a Pod to the zone or region that the labels of its volumes name. */
 import { BETA_REGION_LABEL, BETA_ZONE_LABEL, REGION_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import type { Plugin } from '../framework.ts';
-import { ELSEWHERE } from './dynamic-resources.ts';
+import type { SchedulerPlugin } from '../framework.ts';
+import { VOLUME_ZONE_MISMATCH } from './dynamic-resources.ts';
 
 const KEYS = [ZONE_LABEL, REGION_LABEL, BETA_ZONE_LABEL, BETA_REGION_LABEL];
 /** The separator in the zone label of a volume that is accessible from several zones. */
 const SEPARATOR = '__';
 
-export const volumeZone: Plugin = {
+export const volumeZonePlugin: SchedulerPlugin = {
   name: 'VolumeZone',
   filter({ claims }, { storage }) {
     const wanted: [string, string[]][] = [];
@@ -23,7 +23,7 @@ export const volumeZone: Plugin = {
         // A node without any zone or region label passes, as in a cluster without zones.
         KEYS.some((key) => labels[key] !== undefined) &&
         !wanted.every(([key, values]) => values.includes(labels[key] ?? ''))
-          ? ELSEWHERE
+          ? VOLUME_ZONE_MISMATCH
           : undefined,
     };
   },

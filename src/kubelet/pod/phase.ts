@@ -2,8 +2,8 @@
  * Computes the phase of a Pod from the state of its state machine and the outcomes of its containers
  * (actors/container/outcome.ts). Pure.
  */
-import { isSuccess, type StopCause } from '#actors/container/outcome.ts';
-import { OVER_STATES } from '#actors/pod/pod.ts';
+import { isSuccessfulExit, type StopCause } from '#actors/container/outcome.ts';
+import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { hasEnded } from '#src/api/pod-state.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
@@ -26,7 +26,7 @@ interface PodFacts {
 }
 
 const hasSucceeded = ({ current, stopCause }: ContainerFacts): boolean =>
-  current?.state === 'exited' && isSuccess(stopCause, current.exitCode);
+  current?.state === 'exited' && isSuccessfulExit(stopCause, current.exitCode);
 
 const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
   previous !== undefined || (current !== undefined && current.state !== 'created');
@@ -40,6 +40,6 @@ export function phaseOf({ pod, machine, containers, initialized, ending }: PodFa
   // Succeeded and Failed are final, whichever component wrote them.
   if (hasEnded(pod)) return pod.status?.phase ?? 'Failed';
   const main = containers.filter(({ isInit, isEphemeral }) => !isInit && !isEphemeral);
-  if (!OVER_STATES.includes(machine)) return initialized && main.every(hasStartedOnce) ? 'Running' : 'Pending';
+  if (!STOPPED_POD_STATES.includes(machine)) return initialized && main.every(hasStartedOnce) ? 'Running' : 'Pending';
   return machine !== 'expired' && ending === undefined && main.every(hasSucceeded) ? 'Succeeded' : 'Failed';
 }

@@ -7,9 +7,9 @@
  */
 import { containerStepper, type ContainerEvent } from '#actors/container/container.ts';
 import {
-  derivePod,
-  entryIntents,
-  OVER_STATES,
+  derivePodState,
+  podEntryIntents,
+  STOPPED_POD_STATES,
   podStepper,
   type PodContext,
   type PodEvent,
@@ -103,7 +103,7 @@ export class PodWorker implements PodSide {
       },
     });
     this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, seen, stops: this.stops }));
-    this.#state = derivePod({
+    this.#state = derivePodState({
       deleting: pod.metadata.deletionTimestamp !== undefined,
       finished: hasEnded(pod),
       expiring: this.ending.reason !== undefined,
@@ -124,7 +124,7 @@ export class PodWorker implements PodSide {
     for (const tracked of this.containers) this.#parts.resume(tracked);
     this.#startEphemeral();
     // If the Pod was deleted or lost in the meantime, that transition has already issued its intents.
-    if (this.#state === derived) for (const intent of entryIntents(derived)) this.#perform(intent);
+    if (this.#state === derived) for (const intent of podEntryIntents(derived)) this.#perform(intent);
     const graceSeconds = this.stops.pod?.graceSeconds;
     if (graceSeconds !== undefined) this.#parts.shorten(graceSeconds);
     this.#sandbox.refreshVolumes();
@@ -192,7 +192,7 @@ export class PodWorker implements PodSide {
 
   /** Whether the Pod no longer uses any resources of the node. */
   get isOver(): boolean {
-    return OVER_STATES.includes(this.#state.value);
+    return STOPPED_POD_STATES.includes(this.#state.value);
   }
 
   /**

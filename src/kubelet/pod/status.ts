@@ -1,6 +1,6 @@
 /** Computes a Pod's status from what its node observes, with Kubernetes' rules and messages. Pure. */
 import type { StopCause } from '#actors/container/outcome.ts';
-import { OVER_STATES } from '#actors/pod/pod.ts';
+import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import { equalAsWritten } from '#src/api/always-written.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements, VolumeMount } from '#src/api/objects/container.ts';
@@ -188,7 +188,7 @@ function conditionsOf(view: PodView, phase: string): Wanted[] {
         : { reason: 'ContainersNotReady', message: `containers with unready status: [${unready.join(' ')}]` };
   const allReady = unready.length === 0 && !finished;
   return [
-    { type: 'PodReadyToStartContainers', holds: view.hasSandbox && !OVER_STATES.includes(view.machine) },
+    { type: 'PodReadyToStartContainers', holds: view.hasSandbox && !STOPPED_POD_STATES.includes(view.machine) },
     view.initialized
       ? { type: 'Initialized', holds: true, ...(phase === 'Succeeded' ? { reason: 'PodCompleted' } : {}) }
       : {

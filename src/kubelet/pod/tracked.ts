@@ -2,8 +2,8 @@
  * The state that a Pod's worker tracks for each container: its spec, its state machine, and its state in the runtime.
  * Values and pure functions.
  */
-import { type ContainerContext, type ContainerObservation, deriveContainer } from '#actors/container/container.ts';
-import { isSuccess, mayRestart, type RestartPolicy, type RestartRule } from '#actors/container/outcome.ts';
+import { type ContainerContext, type ContainerObservation, deriveContainerState } from '#actors/container/container.ts';
+import { isSuccessfulExit, mayRestart, type RestartPolicy, type RestartRule } from '#actors/container/outcome.ts';
 import type { MachineState } from '#actors/container/stepper.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
@@ -125,7 +125,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
     isInit,
     isSidecar,
     isEphemeral,
-    state: deriveContainer(
+    state: deriveContainerState(
       {
         name: spec.name,
         restartPolicy,
@@ -255,7 +255,7 @@ export function loseSandbox(tracked: Tracked): void {
   const { attempt } = tracked.state.context;
   if (tracked.current) tracked.previous = tracked.current;
   const { restartPolicy, rules } = tracked.state.context;
-  const next = deriveContainer(
+  const next = deriveContainerState(
     { name: tracked.spec.name, restartPolicy, ...(rules ? { rules } : {}) },
     { state: 'absent' },
   );
@@ -276,7 +276,9 @@ export function isInitialized(containers: readonly Tracked[]): boolean {
 
 /** Whether the container has finished for good, and successfully. */
 export function hasSucceeded({ state, current }: Tracked): boolean {
-  return state.value === 'done' && current?.state === 'exited' && isSuccess(state.context.stopCause, current.exitCode);
+  return (
+    state.value === 'done' && current?.state === 'exited' && isSuccessfulExit(state.context.stopCause, current.exitCode)
+  );
 }
 
 export function isOver(tracked: Tracked): boolean {

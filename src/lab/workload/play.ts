@@ -8,14 +8,14 @@ import { messageOf } from '#src/base/fault.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { createTrace, type Trace } from '#src/lab/sim/state-checks.ts';
-import type { Plugin, Profile } from '#actors/scheduler/framework.ts';
+import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
 import type { NodeInfo } from '#actors/scheduler/node-info.ts';
-import { Search } from '#actors/scheduler/node-answers.ts';
-import { findNode } from '#actors/scheduler/place.ts';
-import { podInfo, type PodInfo } from '#actors/scheduler/pod-info.ts';
+import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { findBestNode } from '#actors/scheduler/place.ts';
+import { buildPodInfo, type PodInfo } from '#actors/scheduler/pod-info.ts';
 import { compilePolicy, type PolicyNode, type PolicyPod, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { profileOf, profilesWith } from '#actors/scheduler/profiles.ts';
-import { Snapshot } from '#actors/scheduler/snapshot.ts';
+import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import { Fragments, SHARE, type GpuRequest, type Workload, type WorkloadNode, type WorkloadPod } from './workload.ts';
 
 /**
@@ -190,9 +190,9 @@ const RESOURCES = ['cpu', 'memory', 'gpu'] as const;
 class Cluster {
   readonly offered = { cpu: 0, memory: 0, gpu: 0 };
   unplaced = 0;
-  readonly #snapshot = new Snapshot();
-  readonly #profile: Profile;
-  readonly #search: Search;
+  readonly #snapshot = new SchedulerSnapshot();
+  readonly #profile: SchedulerProfile;
+  readonly #search: NodeSearchState;
   readonly #policy: WorkloadPolicy | undefined;
   readonly #fragments: Fragments;
   readonly #used = { cpu: 0, memory: 0, gpu: 0 };
@@ -220,7 +220,10 @@ class Cluster {
     }
     if (profile === undefined) throw new Error(`there is no profile ${name}`);
     this.#profile = { ...profile, filters: [...profile.filters, sharedGpus] };
-    this.#search = new Search({ percentageOfNodesToScore: Number(percentageOfNodesToScore), kindsMax: KINDS_MAX });
+    this.#search = new NodeSearchState({
+      percentageOfNodesToScore: Number(percentageOfNodesToScore),
+      kindsMax: KINDS_MAX,
+    });
     for (const node of nodes) {
       this.#snapshot.setNode(nodeOf(node));
       const info = this.#snapshot.node(node.name);
@@ -231,12 +234,14 @@ class Cluster {
   }
 
   infoOf(pod: WorkloadPod, round: string): PodInfo & GpuPod {
-    return Object.assign(podInfo(podOf(pod, round)), { gpus: pod.gpus });
+    return Object.assign(buildPodInfo(podOf(pod, round)), { gpus: pod.gpus });
   }
 
   /** Places a Pod. Returns false if no node can take it now. */
   place(info: PodInfo & GpuPod): boolean {
-    const found = findNode(info, this.#snapshot, this.#profile, this.#search).node as (GpuNode & NodeInfo) | undefined;
+    const found = findBestNode(info, this.#snapshot, this.#profile, this.#search).node as
+      | (GpuNode & NodeInfo)
+      | undefined;
     if (found === undefined) return false;
     const gpus = this.#gpusFor(info, found);
     for (const at of gpus) (found.gpus as number[])[at]! -= info.gpus.share;
@@ -302,7 +307,7 @@ class Cluster {
 }
 
 /** A filter for shared GPUs: a node may have enough free capacity in total, but not on any single GPU. */
-const sharedGpus: Plugin = {
+const sharedGpus: SchedulerPlugin = {
   name: 'SharedGpus',
   remembered: ['filter'],
   filter: (pod) => {

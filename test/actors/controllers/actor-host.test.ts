@@ -1,8 +1,8 @@
 /** Tests how the actor host handles an object that reaches a state its lifecycle does not allow. */
-import { INDEX_STATES, jobMachine } from '#actors/job/life.ts';
+import { JOB_INDEX_STATES, jobMachine } from '#actors/job/life.ts';
 import test from 'ava';
-import type { Plan } from '#actors/plan.ts';
-import { lifeOf } from '#actors/life.ts';
+import type { ReconcilePlan } from '#actors/plan.ts';
+import { buildLifecycle } from '#actors/life.ts';
 import { createActorHost, IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
 import { JOBS } from '#src/api/resources.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -13,13 +13,13 @@ test('the actor host reports an impossible transition with the object, both stat
   const world = createWorld();
   const clock = world.clock();
   const log = createSimLog(clock);
-  let plan: Plan<never> = { state: 'running', intents: [] };
+  let plan: ReconcilePlan<never> = { state: 'running', intents: [] };
   const object = { kind: 'Job', metadata: { name: 'sum', namespace: 'default' } };
   const host = createActorHost<never>({
     kind: {
       kind: 'Job',
-      life: lifeOf(Object.fromEntries(lifeOf(jobMachine).states)),
-      partLife: lifeOf(INDEX_STATES),
+      life: buildLifecycle(Object.fromEntries(buildLifecycle(jobMachine).states)),
+      partLife: buildLifecycle(JOB_INDEX_STATES),
       object: () => object,
       observe: () => plan,
       perform: async () => undefined,
@@ -30,7 +30,7 @@ test('the actor host reports an impossible transition with the object, both stat
   });
   const see = async (state: string, parts: [number, string][] = []): Promise<object[]> => {
     const before = log.lines.length;
-    plan = { state, intents: [], parts: new Map(parts), active: [] } as Plan<never>;
+    plan = { state, intents: [], parts: new Map(parts), active: [] } as ReconcilePlan<never>;
     host.changed('default/sum', { resource: JOBS, type: 'MODIFIED', object, previous: object });
     await settle(world, new Promise<void>((resolve) => void clock.after(1_000, resolve)));
     t.is(host.view('default/sum')?.state, state);

@@ -1,7 +1,7 @@
 /** Garbage collection, namespaces and housekeeping against the real registry, in virtual time. */
 import test from 'ava';
 import { EVENTS_PER_SWEEP } from '#actors/controllers/event-expiry.ts';
-import { sweepContent } from '#actors/namespace/namespace-content.ts';
+import { deleteNamespaceContent } from '#actors/namespace/namespace-content.ts';
 import { ApiError } from '#src/api/api-error.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
@@ -9,7 +9,7 @@ import type { ConfigMap, Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
-import { CLEANUP_LOT_OBJECTS } from '#actors/controllers/definitions.ts';
+import { CRD_CLEANUP_BATCH_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createInformers } from '#actors/controllers/informers.ts';
 import type { Write, Client } from '#src/client/client.ts';
 import { changeLoadedImages, readLoadedImages } from '#src/client/loaded-images.ts';
@@ -532,7 +532,7 @@ test('the garbage collector retries the deletion of a dependent that changed con
 
 test('Namespace deletion, cascading deletion and orphaning each process hundreds of objects in a few Raft proposals', async (t) => {
   const plane = await running();
-  const many = CLEANUP_LOT_OBJECTS + 100;
+  const many = CRD_CLEANUP_BATCH_OBJECTS + 100;
   const make = async (namespace: string, owners: KubeObject[]) => {
     const writes = Array.from({ length: many }, (_, at) => {
       const made = configMap(`m${at}`, owners);
@@ -588,7 +588,7 @@ test('Namespace deletion still deletes the other kinds when one kind cannot be l
     },
   };
   const write = (writes: readonly Write[]) => client.batch([...writes]);
-  const swept = await f.run(sweepContent({ client, namespace: 'default', write }));
+  const swept = await f.run(deleteNamespaceContent({ client, namespace: 'default', write }));
   t.deepEqual(swept.failures, ['conversion failed']);
   t.deepEqual(swept.remaining, {});
   t.is((await f.run(f.admin.list(PODS, { namespace: 'default' }))).items.length, 0);

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { RECHECK_MS, RETRY_MS } from '#actors/controllers/api-services.ts';
+import { API_SERVICE_RECHECK_MS, API_SERVICE_RETRY_MS } from '#actors/controllers/api-services.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { CLEANUP_LOT_OBJECTS } from '#actors/controllers/definitions.ts';
+import { CRD_CLEANUP_BATCH_OBJECTS } from '#actors/controllers/definitions.ts';
 import { createControllers } from '#actors/controllers/controllers.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -74,7 +74,7 @@ test('deleting a CRD deletes its custom resources, and waits for those with fina
 
 test('custom resources with finalizers do not block the deletion of the other objects of a deleted CRD', async (t) => {
   const c = await plane();
-  const held = Array.from({ length: CLEANUP_LOT_OBJECTS + 1 }, (_, at) =>
+  const held = Array.from({ length: CRD_CLEANUP_BATCH_OBJECTS + 1 }, (_, at) =>
     widget(`held-${at}`, { finalizers: ['example.com/hold'] }),
   );
   const create = (object: KubeObject) => ({ verb: 'create' as const, resource: WIDGETS, namespace: 'default', object });
@@ -208,9 +208,9 @@ test("an aggregated APIService's Available condition checks the Service, the por
   t.deepEqual(await told(), ['False', 'FailedDiscoveryCheck', problem]);
   // Nothing changes in the store when the aggregated API server comes up or goes down.
   problem = undefined;
-  t.deepEqual(await told(RETRY_MS + 1_000), ['True', 'Passed', 'all checks passed']);
+  t.deepEqual(await told(API_SERVICE_RETRY_MS + 1_000), ['True', 'Passed', 'all checks passed']);
   problem = 'gone';
-  t.deepEqual(await told(RECHECK_MS + 1_000), ['False', 'FailedDiscoveryCheck', 'gone']);
+  t.deepEqual(await told(API_SERVICE_RECHECK_MS + 1_000), ['False', 'FailedDiscoveryCheck', 'gone']);
   c.controllers.close();
 });
 

@@ -1,6 +1,6 @@
 /** Tests Jobs against the real registry, in virtual time. Each test decides how the Job's Pods exit. */
 import test from 'ava';
-import { UNCOUNTED_MAX } from '#actors/job/accounting.ts';
+import { UNCOUNTED_PODS_MAX } from '#actors/job/accounting.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Job, JobSpec } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -312,7 +312,7 @@ test('a Job counts hundreds of Pods that finish together once each, in batches; 
   const l = await lab();
   const { admin, run, pass, replica } = l.plane;
   // This is more Pods than the controller counts in one batch.
-  const many = UNCOUNTED_MAX + 20;
+  const many = UNCOUNTED_PODS_MAX + 20;
   const before = replica.counts.proposed;
   await l.create({ completions: many, parallelism: many });
   await pass(1_000);

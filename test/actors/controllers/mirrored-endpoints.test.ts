@@ -1,6 +1,6 @@
 /** Endpoints of a Service without a selector, against the real registry, in virtual time. */
 import test from 'ava';
-import { MIRRORED_ADDRESSES_MAX, planMirror } from '#actors/mirrored-endpoints/plan.ts';
+import { MIRRORED_ADDRESSES_MAX, planEndpointsMirror } from '#actors/mirrored-endpoints/plan.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, EVENTS, SERVICES } from '#src/api/resources.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
@@ -95,7 +95,7 @@ test('Endpoints are not mirrored if another controller manages their EndpointSli
   );
   t.deepEqual(managers, ['endpointslice-controller.k8s.io']);
   const lock = { annotations: { 'control-plane.alpha.kubernetes.io/leader': '{}' } };
-  t.false(planMirror({ endpoints: endpoints([subset(['10.0.0.1'])], lock), service, slices: [] }).isMirrored);
+  t.false(planEndpointsMirror({ endpoints: endpoints([subset(['10.0.0.1'])], lock), service, slices: [] }).isMirrored);
 });
 
 test('at most 1000 addresses of an Endpoints subset are mirrored, and an Event reports how many were skipped', async (t) => {

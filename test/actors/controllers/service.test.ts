@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { planSlices } from '#actors/service/plan.ts';
+import { planEndpointSlices } from '#actors/service/plan.ts';
 import { ENDPOINTS, ENDPOINT_SLICES, NODES, PODS, SERVICES } from '#src/api/resources.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
@@ -136,16 +136,16 @@ test('251 Pods fill three EndpointSlices, and removing one Pod updates only one 
       status: { phase: 'Running', podIP: `10.0.${i >> 8}.${i & 255}` },
     };
   });
-  const first = planSlices({ service: service(), pods, slices: [] });
+  const first = planEndpointSlices({ service: service(), pods, slices: [] });
   t.deepEqual(
     first.create.map((slice) => slice.endpoints?.length),
     [100, 100, 51],
   );
   const stored = first.create.map((slice, i) => ({ ...slice, metadata: { ...slice.metadata, name: `web-${i}` } }));
-  t.like(planSlices({ service: service(), pods, slices: stored }), { create: [], update: [], remove: [] });
-  const less = planSlices({ service: service(), pods: pods.slice(1), slices: stored });
+  t.like(planEndpointSlices({ service: service(), pods, slices: stored }), { create: [], update: [], remove: [] });
+  const less = planEndpointSlices({ service: service(), pods: pods.slice(1), slices: stored });
   t.deepEqual([less.create.length, less.update.length, less.remove.length], [0, 1, 0]);
-  t.deepEqual(planSlices({ service: service(), pods: pods.slice(0, 100), slices: stored }).remove.length, 2);
+  t.deepEqual(planEndpointSlices({ service: service(), pods: pods.slice(0, 100), slices: stored }).remove.length, 2);
 });
 
 test('a re-created Service adopts the EndpointSlices and Endpoints of its predecessor before they are garbage collected', (t) => {
@@ -153,12 +153,12 @@ test('a re-created Service adopts the EndpointSlices and Endpoints of its predec
   const old = named('1');
   const next = named('2');
   const ready = { ...pod('a'), status: { phase: 'Running', podIP: '10.0.0.9' } };
-  const { create, endpoints } = planSlices({ service: old, pods: [ready], slices: [] });
+  const { create, endpoints } = planEndpointSlices({ service: old, pods: [ready], slices: [] });
   const stored = create.map((slice) => ({ ...slice, metadata: { ...slice.metadata, name: 'web-1' } }));
   const ownersOf = (one: EndpointSlice | Endpoints | undefined) => one?.metadata.ownerReferences?.map(({ uid }) => uid);
-  const same = planSlices({ service: old, pods: [ready], slices: stored, endpoints });
+  const same = planEndpointSlices({ service: old, pods: [ready], slices: stored, endpoints });
   t.deepEqual([same.update, same.endpoints], [[], undefined]);
-  const plan = planSlices({ service: next, pods: [ready], slices: stored, endpoints });
+  const plan = planEndpointSlices({ service: next, pods: [ready], slices: stored, endpoints });
   t.deepEqual([plan.create, plan.remove], [[], []]);
   t.deepEqual([plan.update[0], plan.endpoints].map(ownersOf), [['2'], ['2']]);
   t.is(plan.update[0]?.metadata.name, 'web-1');
@@ -169,7 +169,7 @@ test('trafficDistribution produces endpoint hints, with zone hints only if the n
     const made = { ...service(), spec: { ...service().spec, trafficDistribution } };
     const status = { phase: 'Running', podIP: '10.0.0.9', conditions: [{ type: 'Ready', status: 'True' }] };
     const ready = { ...pod('a'), status };
-    const { create } = planSlices({ service: made, pods: [ready], slices: [], zoneOf: () => zone });
+    const { create } = planEndpointSlices({ service: made, pods: [ready], slices: [], zoneOf: () => zone });
     return create[0]?.endpoints?.[0]?.hints;
   };
   t.deepEqual(hints('PreferClose', 'z'), { forZones: [{ name: 'z' }] });
@@ -229,7 +229,7 @@ test('a dual-stack Service gets EndpointSlices for each IP family, and its Endpo
   };
   const one: Pod = { ...uid('b'), status: { podIP: '10.64.0.3', podIPs: [{ ip: '10.64.0.3' }] } };
   const made = (ipFamilies: string[]): { slices: string[]; older: (string | undefined)[] } => {
-    const { create, endpoints: older } = planSlices({
+    const { create, endpoints: older } = planEndpointSlices({
       service: service({ ipFamilies }),
       pods: [both, one],
       slices: [],

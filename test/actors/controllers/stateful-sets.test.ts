@@ -1,6 +1,6 @@
 /** StatefulSets against the real registry, in virtual time. */
 import test, { type ExecutionContext } from 'ava';
-import { POD_INDEX, POD_NAME } from '#actors/statefulset/identity.ts';
+import { POD_INDEX_LABEL, STATEFUL_POD_NAME_LABEL } from '#actors/statefulset/identity.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -134,8 +134,8 @@ test('a StatefulSet creates its Pods one at a time with stable names, and delete
   t.regex(revision, /^db-[a-z0-9]+$/);
   t.deepEqual(pod?.metadata.labels, {
     ...labels,
-    [POD_NAME]: 'db-1',
-    [POD_INDEX]: '1',
+    [STATEFUL_POD_NAME_LABEL]: 'db-1',
+    [POD_INDEX_LABEL]: '1',
     [REVISION_HASH_LABEL]: revision,
   });
   t.like(pod?.spec, { hostname: 'db-1', subdomain: 'db' });

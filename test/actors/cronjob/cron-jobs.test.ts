@@ -1,6 +1,6 @@
 /** CronJobs against the real registry, in virtual time. */
 import test from 'ava';
-import { planCronJob, SCHEDULED_AT } from '#actors/cronjob/cron-jobs.ts';
+import { planCronJob, SCHEDULED_AT_ANNOTATION } from '#actors/cronjob/cron-jobs.ts';
 import { nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
@@ -176,7 +176,7 @@ test('a CronJob finds the latest of thousands of missed times without computing 
     const spec = { schedule, timeZone: 'Europe/Berlin', jobTemplate: { spec: { template } } };
     const { intents } = planCronJob({ cronJob: { metadata, spec }, jobs: [], isTaken: () => false }, { nowMs });
     const [intent] = intents;
-    const made = intent?.kind === 'createJob' ? intent.job.metadata.annotations?.[SCHEDULED_AT] : undefined;
+    const made = intent?.kind === 'createJob' ? intent.job.metadata.annotations?.[SCHEDULED_AT_ANNOTATION] : undefined;
     t.is(made, newest, schedule);
   }
   t.true(looks > 0 && looks < 5_000, `${looks} times were looked at`);
@@ -194,7 +194,7 @@ test("a Job's scheduled-time annotation uses the CronJob's time zone, and lastSc
     const spec = { schedule: '* * * * *', jobTemplate: { spec: { template } }, ...(timeZone && { timeZone }) };
     const [intent] = planCronJob({ cronJob: { metadata, spec }, jobs: [], isTaken: () => false }, { nowMs }).intents;
     if (intent?.kind !== 'createJob') return t.fail();
-    t.is(intent.job.metadata.annotations?.[SCHEDULED_AT], at);
+    t.is(intent.job.metadata.annotations?.[SCHEDULED_AT_ANNOTATION], at);
     const { status } = planCronJob({ cronJob: { metadata, spec }, jobs: [intent.job], isTaken: () => true }, { nowMs });
     t.is((status as { lastScheduleTime?: string }).lastScheduleTime, '2026-01-01T12:00:00Z');
   }

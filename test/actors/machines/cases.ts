@@ -2,12 +2,12 @@
  * Test cases for each controller's state machine. A row has the observed inputs and the expected state, intents and
  * timer.
  */
-import { deploymentFacts, type DeploymentInput } from '#actors/deployment/facts.ts';
-import { jobFacts, type JobFacts } from '#actors/job/facts.ts';
-import type { NodeFacts } from '#actors/node/life.ts';
-import type { Observation } from '#actors/plan.ts';
-import type { ReplicaSetFacts } from '#actors/replicaset/plan.ts';
-import { type ObservedService, serviceFacts } from '#actors/service/facts.ts';
+import { type DeploymentInput, observeDeployment } from '#actors/deployment/facts.ts';
+import { type JobObservation, observeJob } from '#actors/job/facts.ts';
+import type { NodeObservation } from '#actors/node/life.ts';
+import type { ActorObservation } from '#actors/plan.ts';
+import type { ReplicaSetObservation } from '#actors/replicaset/plan.ts';
+import { type ObservedService, observeService } from '#actors/service/facts.ts';
 import { parseAddressRange } from '#src/api/address-pool.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, Service } from '#src/api/objects/service.ts';
@@ -16,7 +16,7 @@ import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 
 export interface Case {
   title: string;
-  facts: Observation;
+  facts: ActorObservation;
   /** The intent that was refused before this observation. */
   refused?: string;
   state: string;
@@ -33,7 +33,7 @@ type Row<Given> = [
   more?: Pick<Case, 'refused' | 'wakeAfterMs'>,
 ];
 
-function casesOf<Given>(factsOf: (given: Given) => Observation, rows: Row<Given>[]): Case[] {
+function casesOf<Given>(factsOf: (given: Given) => ActorObservation, rows: Row<Given>[]): Case[] {
   return rows.map(([title, given, state, intents, more]) => ({
     title,
     facts: factsOf(given),
@@ -50,7 +50,7 @@ const ref = { namespace: 'default', name: 'a', uid: 'a' };
 const pod: Pod = { metadata: ref };
 const create = (count: number) => ({ kind: 'createPods', count });
 
-const replicaSet = casesOf<Partial<ReplicaSetFacts>>(
+const replicaSet = casesOf<Partial<ReplicaSetObservation>>(
   (given) => ({ isDeleted: false, missing: 0, surplus: [], adopt: [], release: [], status, ...given }),
   [
     ['a deleted one only writes its status', { isDeleted: true, missing: 1 }, 'deleting', [writeStatus]],
@@ -128,7 +128,7 @@ const progressed = (secondsAgo: number) => {
 };
 
 const deployment = casesOf<DeploymentInput>(
-  (input) => deploymentFacts(input, { nowMs: NOW_MS }),
+  (input) => observeDeployment(input, { nowMs: NOW_MS }),
   [
     [
       'a deleted one only writes its status',
@@ -237,7 +237,7 @@ const deletedWith = (ip: string) => ({
 });
 const terminating = { ready: false, serving: true, terminating: true };
 
-const service = casesOf<ObservedService>(serviceFacts, [
+const service = casesOf<ObservedService>(observeService, [
   ['a selector needs slices', serviceOf({ selector: { app: 'web' } }), 'writing', [{ kind: 'writeSlices' }]],
   [
     'a deleted one releases an address of the pool',
@@ -258,12 +258,12 @@ const service = casesOf<ObservedService>(serviceFacts, [
   ['endpoints that are not ready do not count', serviceOf({}, [{ ready: false }]), 'noEndpoints', []],
 ]);
 
-const newJob = jobFacts({ job: { metadata: {}, spec: { template: {} } }, pods: [] }, { nowMs: NOW_MS, steadyMs: 0 });
+const newJob = observeJob({ job: { metadata: {}, spec: { template: {} } }, pods: [] }, { nowMs: NOW_MS, steadyMs: 0 });
 const release = { kind: 'releasePods' };
 const deletedJob = { ...newJob.job, metadata: { deletionTimestamp: 'now' } };
 const suspendedJob = { metadata: {}, spec: { template: {}, suspend: true } };
 
-const job = casesOf<Partial<JobFacts>>(
+const job = casesOf<Partial<JobObservation>>(
   (given) => ({ ...newJob, missing: 0, ...given }),
   [
     ['one that another controller manages is left alone', { isManagedElsewhere: true, missing: 1 }, 'idle', []],
@@ -331,7 +331,7 @@ const job = casesOf<Partial<JobFacts>>(
   ],
 );
 
-const silentNode: NodeFacts = {
+const silentNode: NodeObservation = {
   ready: 'Unknown',
   graceLeftMs: 0,
   isEveryNodeSilent: false,
@@ -357,7 +357,7 @@ const [mark, evict, remove] = ['markPodsNotReady', 'evictPods', 'removePods'].ma
   { kind, pods: [ref] },
 ]) as [object[], object[], object[]];
 
-const node = casesOf<Partial<NodeFacts>>(
+const node = casesOf<Partial<NodeObservation>>(
   (given) => ({ ...silentNode, ...given }),
   [
     ['silence is written before anything follows', { status, ...untainted }, 'silent', [writeStatus]],

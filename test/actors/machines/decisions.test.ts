@@ -5,11 +5,11 @@ import { isDeepStrictEqual } from 'node:util';
 import test from 'ava';
 import { type AnyMachineSnapshot, type AnyStateMachine, createMachine } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
-import { planSteps } from '#actors/deployment/plan.ts';
+import { planDeploymentSteps } from '#actors/deployment/plan.ts';
 import { planJob } from '#actors/job/plan.ts';
-import { MACHINES } from '#actors/lifecycles.ts';
+import { CONTROLLER_MACHINES } from '#actors/lifecycles.ts';
 import { MachineStepper } from '#actors/machine-step.ts';
-import type { Attempts, LifecycleEvent } from '#actors/machine.ts';
+import type { IntentRetryState, LifecycleEvent } from '#actors/machine.ts';
 import { type Case, CASES, rolloutOf } from './cases.ts';
 
 const refusal = (intent: string, isStale = false): LifecycleEvent => ({
@@ -55,7 +55,7 @@ function playBackoff(machine: AnyStateMachine, { facts: own }: Case): string[] {
   return events.map((event) => {
     const step = stepper.step(snapshot, event);
     ({ snapshot } = step);
-    const { failures } = snapshot.context as Attempts;
+    const { failures } = snapshot.context as IntentRetryState;
     return [snapshot.value, failures, step.retryAfterMs ?? [], step.intents.map(({ kind }) => kind)].flat().join(' ');
   });
 }
@@ -90,11 +90,14 @@ function* withoutOne(config: NodeConfig, name: string): Generator<[removed: stri
 }
 
 test("every controller's state machine has test cases in cases.ts", (t) => {
-  t.deepEqual(new Set(Object.keys(CASES).map((kind) => MACHINES[kind])), new Set(Object.values(MACHINES)));
+  t.deepEqual(
+    new Set(Object.keys(CASES).map((kind) => CONTROLLER_MACHINES[kind])),
+    new Set(Object.values(CONTROLLER_MACHINES)),
+  );
 });
 
 for (const [kind, cases] of Object.entries(CASES)) {
-  const machine = MACHINES[kind]!;
+  const machine = CONTROLLER_MACHINES[kind]!;
 
   for (const row of cases) test(`${kind}: ${row.title}`, (t) => void t.deepEqual(play(machine, row), outcomeOf(row)));
 
@@ -124,7 +127,7 @@ for (const [kind, cases] of Object.entries(CASES)) {
       events,
       serializeEvent: (event) => String(events.indexOf(event as LifecycleEvent)),
       serializeState: ({ value, context }: AnyMachineSnapshot) =>
-        JSON.stringify([value, (context as Attempts).failures > 0]),
+        JSON.stringify([value, (context as IntentRetryState).failures > 0]),
     });
     return paths.map(({ state }) => state as AnyMachineSnapshot);
   };
@@ -141,7 +144,7 @@ for (const [kind, cases] of Object.entries(CASES)) {
       const { snapshot, intents, wakeAfterMs } = stepper.step(from, event);
       return [snapshot.value, intents, wakeAfterMs];
     };
-    for (const from of reachable().filter(({ context }) => (context as Attempts).failures === 0))
+    for (const from of reachable().filter(({ context }) => (context as IntentRetryState).failures === 0))
       for (const event of observations) t.deepEqual(decide(from, event), decide(stepper.initial, event));
   });
 }
@@ -152,7 +155,7 @@ test("planJob and planSteps return their machines' decisions under the public st
     state: 'scaling',
     intents: [{ kind: 'createPods', count: 1 }],
   });
-  t.like(planSteps(rolloutOf([], {}, { isTaken: () => true }), now), {
+  t.like(planDeploymentSteps(rolloutOf([], {}, { isTaken: () => true }), now), {
     state: 'waiting',
     status: { collisionCount: 1 },
   });

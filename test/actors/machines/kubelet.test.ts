@@ -5,7 +5,7 @@
 import test from 'ava';
 import { type AnyMachineSnapshot, type AnyStateMachine, transition } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
-import { containerMachine, deriveContainer } from '#actors/container/container.ts';
+import { containerMachine, deriveContainerState } from '#actors/container/container.ts';
 import { podMachine } from '#actors/pod/pod.ts';
 
 type Table = Record<string, Record<string, string>>;
@@ -47,7 +47,7 @@ const MACHINES: [AnyStateMachine, Table, context: object][] = [
   [
     containerMachine,
     CONTAINER,
-    deriveContainer({ name: 'c', restartPolicy: 'OnFailure' }, { state: 'absent' }).context,
+    deriveContainerState({ name: 'c', restartPolicy: 'OnFailure' }, { state: 'absent' }).context,
   ],
 ];
 

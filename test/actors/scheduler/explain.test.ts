@@ -1,8 +1,8 @@
 /** Tests how `kontiki why` explains the scheduling of a Pod. */
 import test from 'ava';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { explainPod } from '#actors/scheduler/explain.ts';
-import { nodeInfo, Snapshot } from '#actors/scheduler/snapshot.ts';
+import { explainPodPlacement } from '#actors/scheduler/explain.ts';
+import { buildNodeInfo, SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 
 const pod = (name: string, cpu: string, spec: Partial<PodSpec> = {}): Pod => ({
   metadata: { name, namespace: 'default', uid: name },
@@ -15,14 +15,14 @@ const node = (name: string, cpu: string, spec = {}) => ({
 });
 
 test('explainPod groups rejected nodes by reason, and gives scores for the nodes that fit', (t) => {
-  const snapshot = Snapshot.of([
-    nodeInfo(node('small-1', '1'), []),
-    nodeInfo(node('small-2', '1'), []),
-    nodeInfo(node('away', '4', { unschedulable: true }), []),
-    nodeInfo(node('busy', '4'), [pod('other', '1')]),
-    nodeInfo(node('free', '4'), []),
+  const snapshot = SchedulerSnapshot.of([
+    buildNodeInfo(node('small-1', '1'), []),
+    buildNodeInfo(node('small-2', '1'), []),
+    buildNodeInfo(node('away', '4', { unschedulable: true }), []),
+    buildNodeInfo(node('busy', '4'), [pod('other', '1')]),
+    buildNodeInfo(node('free', '4'), []),
   ]);
-  const { fits, refused } = explainPod(pod('p', '2'), snapshot);
+  const { fits, refused } = explainPodPlacement(pod('p', '2'), snapshot);
   t.deepEqual(refused, [
     {
       reason: 'Insufficient cpu',
@@ -44,13 +44,16 @@ test('explainPod groups rejected nodes by reason, and gives scores for the nodes
 
 test('explainPod treats a bound Pod as if it were scheduled now, and leaves the snapshot unchanged', (t) => {
   const placed = pod('p', '3', { nodeName: 'a' });
-  const snapshot = Snapshot.of([nodeInfo(node('a', '4'), [placed]), nodeInfo(node('b', '4'), [pod('q', '2')])]);
-  const { fits, refused } = explainPod(placed, snapshot);
+  const snapshot = SchedulerSnapshot.of([
+    buildNodeInfo(node('a', '4'), [placed]),
+    buildNodeInfo(node('b', '4'), [pod('q', '2')]),
+  ]);
+  const { fits, refused } = explainPodPlacement(placed, snapshot);
   t.deepEqual([fits.map((one) => one.node), refused[0]?.nodes], [['a'], ['b']]);
   t.is(snapshot.node('a')?.used['cpu'], 3_000);
 });
 
 test('explainPod reports an unknown schedulerName', (t) => {
-  const { refused } = explainPod(pod('p', '1', { schedulerName: 'theirs' }), new Snapshot());
+  const { refused } = explainPodPlacement(pod('p', '1', { schedulerName: 'theirs' }), new SchedulerSnapshot());
   t.is(refused[0]?.reason, "no scheduler here is called 'theirs'");
 });

@@ -2,15 +2,15 @@
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { decide, decideInSteps, type Deciding } from '#actors/scheduler/decide.ts';
-import { Search } from '#actors/scheduler/node-answers.ts';
-import { podInfo } from '#actors/scheduler/pod-info.ts';
-import type { Plugin, Profile } from '#actors/scheduler/framework.ts';
-import { findNode } from '#actors/scheduler/place.ts';
+import { schedulePodGroup, schedulePodGroupInSteps, type SchedulingContext } from '#actors/scheduler/decide.ts';
+import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
+import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
+import { findBestNode } from '#actors/scheduler/place.ts';
 import { compilePolicy } from '#actors/scheduler/policy.ts';
 import { profileOf, profilesWith } from '#actors/scheduler/profiles.ts';
-import { place, nodeInfo, withPod, type NodeInfo } from '#actors/scheduler/scheduler.ts';
-import { Snapshot } from '#actors/scheduler/snapshot.ts';
+import { choosePodNode, buildNodeInfo, nodeInfoWithPod, type NodeInfo } from '#actors/scheduler/scheduler.ts';
+import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 
 interface NodeOptions {
   cpu?: string;
@@ -41,7 +41,7 @@ function pod(requests: Record<string, string> = {}, spec: Partial<PodSpec> = {},
   };
 }
 
-const on = (nodeObject: Node, ...pods: Pod[]): NodeInfo => nodeInfo(nodeObject, pods);
+const on = (nodeObject: Node, ...pods: Pod[]): NodeInfo => buildNodeInfo(nodeObject, pods);
 const taint = (key: string, value: string, effect = 'NoSchedule') => ({ spec: { taints: [{ key, value, effect }] } });
 const affinity = (values: string[]): Partial<PodSpec> => ({
   affinity: {
@@ -141,7 +141,7 @@ const refusals: [string, Pod, NodeInfo[], string][] = [
   ],
 ];
 for (const [title, candidate, nodes, message] of refusals) {
-  test(`refused: ${title}`, (t) => t.deepEqual(place(candidate, nodes), { message }));
+  test(`refused: ${title}`, (t) => t.deepEqual(choosePodNode(candidate, nodes), { message }));
 }
 
 const sibling = {
@@ -201,7 +201,7 @@ const placements: [string, Pod, NodeInfo[], string][] = [
   ['a Pod with a host port fits on a node where that port is free', pod({}, port), [on(node('a'))], 'a'],
 ];
 for (const [title, candidate, nodes, name] of placements) {
-  test(`placed: ${title}`, (t) => t.deepEqual(place(candidate, nodes), { node: name }));
+  test(`placed: ${title}`, (t) => t.deepEqual(choosePodNode(candidate, nodes), { node: name }));
 }
 
 test('99 Pods without requests spread evenly over three nodes, in the same order in two runs', (t) => {
@@ -210,9 +210,9 @@ test('99 Pods without requests spread evenly over three nodes, in the same order
     const order: (string | undefined)[] = [];
     for (let i = 0; i < 99; i += 1) {
       const next = pod({}, {}, sibling);
-      const placement = place(next, infos);
+      const placement = choosePodNode(next, infos);
       order.push(placement.node);
-      infos = infos.map((info) => (info.name === placement.node ? withPod(info, next) : info));
+      infos = infos.map((info) => (info.name === placement.node ? nodeInfoWithPod(info, next) : info));
     }
     return { order, counts: infos.map((info) => info.pods.length) };
   };
@@ -229,16 +229,16 @@ test("a Pod's request counts the largest init container, and adds its sidecar co
     ],
   };
   const needs = pod({ cpu: '1' }, spec);
-  t.is(place(needs, [on(node('a', { cpu: '3500m' }))]).node, 'a');
-  t.is(place(needs, [on(node('a', { cpu: '3400m' }))]).node, undefined);
+  t.is(choosePodNode(needs, [on(node('a', { cpu: '3500m' }))]).node, 'a');
+  t.is(choosePodNode(needs, [on(node('a', { cpu: '3400m' }))]).node, undefined);
 });
 
 test("a sidecar's host port blocks other Pods, and an ordinary init container's does not", (t) => {
   const holding = (more: object): Pod =>
     pod({}, { initContainers: [{ name: 'first', image: 'i', ports: [{ containerPort: 80, hostPort: 80 }], ...more }] });
   const wanting = pod({}, { containers: [{ name: 'c', image: 'i', ports: [{ containerPort: 80, hostPort: 80 }] }] });
-  t.is(place(wanting, [on(node('a'), holding({}))]).node, 'a');
-  t.is(place(wanting, [on(node('a'), holding({ restartPolicy: 'Always' }))]).node, undefined);
+  t.is(choosePodNode(wanting, [on(node('a'), holding({}))]).node, 'a');
+  t.is(choosePodNode(wanting, [on(node('a'), holding({ restartPolicy: 'Always' }))]).node, undefined);
 });
 
 test('the first Pod that matches its own pod affinity may go to any node, even beside Pods that match only one term', (t) => {
@@ -251,10 +251,10 @@ test('the first Pod that matches its own pod affinity may go to any node, even b
   const labels = { app: 'web', part: 'front' };
   const first = pod({}, near, { labels });
   const nodes = [on(node('a'), pod()), on(node('b'))];
-  t.is(place(first, nodes).node, 'b');
+  t.is(choosePodNode(first, nodes).node, 'b');
   // Later Pods of the group must go to the first Pod's node.
-  t.is(place(pod({}, near, { labels }), [nodes[0]!, withPod(nodes[1]!, first)]).node, 'b');
-  t.is(place(pod({}, near), nodes).node, undefined, 'who is none of the group waits for it');
+  t.is(choosePodNode(pod({}, near, { labels }), [nodes[0]!, nodeInfoWithPod(nodes[1]!, first)]).node, 'b');
+  t.is(choosePodNode(pod({}, near), nodes).node, undefined, 'who is none of the group waits for it');
 });
 
 test('the scheduler prefers a node that already has the image of an image volume (KEP-4639)', (t) => {
@@ -262,7 +262,7 @@ test('the scheduler prefers a node that already has the image of an image volume
   const b = node('b');
   b.status = { ...b.status, images: [{ names: ['models:latest'], sizeBytes: 800_000_000 }] };
   const volumes = [{ name: 'models', image: { reference: 'models' } }];
-  t.is(place(pod({}, { volumes }), [on(a), on(b)]).node, 'b');
+  t.is(choosePodNode(pod({}, { volumes }), [on(a), on(b)]).node, 'b');
 });
 
 for (const [what, policies, nodeSelector, placed] of [
@@ -277,7 +277,7 @@ for (const [what, policies, nodeSelector, placed] of [
     const wanted = pod({}, { topologySpreadConstraints, ...(nodeSelector ? { nodeSelector } : {}) });
     const full = on(node('full', { labels: { disk: 'ssd' } }), pod());
     const empty = on(nodeSelector ? node('empty') : node('empty', taint('dedicated', 'db')));
-    t.is(place(wanted, [full, empty]).node, placed ? 'full' : undefined);
+    t.is(choosePodNode(wanted, [full, empty]).node, placed ? 'full' : undefined);
   });
 
 test('decideInSteps yields after each Pod of a gang, and reserves no capacity if one Pod does not fit', (t) => {
@@ -287,27 +287,35 @@ test('decideInSteps yields after each Pod of a gang, and reserves no capacity if
     [8, 8],
     [9, 0],
   ] as const) {
-    const snapshot = Snapshot.of([on(node('a')), on(node('b'))]);
-    const deciding: Deciding = { snapshot, search: new Search(), budgets: [], going: new Map() };
-    const group = { name: 'g', needed: size, pods: Array.from({ length: size }, () => podInfo(pod({ cpu: '1' }))) };
+    const snapshot = SchedulerSnapshot.of([on(node('a')), on(node('b'))]);
+    const deciding: SchedulingContext = { snapshot, search: new NodeSearchState(), budgets: [], going: new Map() };
+    const group = {
+      name: 'g',
+      needed: size,
+      pods: Array.from({ length: size }, () => buildPodInfo(pod({ cpu: '1' }))),
+    };
     let pauses = 0;
-    const steps = decideInSteps(group, profile, deciding);
+    const steps = schedulePodGroupInSteps(group, profile, deciding);
     for (let step = steps.next(); step.done !== true; step = steps.next()) pauses += 1;
     t.true(pauses >= size, `${pauses} pauses`);
     t.is(group.pods.filter(({ key }) => snapshot.nodeOf(key) !== undefined).length, places);
     for (const { key } of group.pods) snapshot.removePod(key);
-    t.is(decide(group, profile, deciding).filter((one) => one.node !== undefined).length, places, 'in one go the same');
+    t.is(
+      schedulePodGroup(group, profile, deciding).filter((one) => one.node !== undefined).length,
+      places,
+      'in one go the same',
+    );
   }
 });
 
 test('a policy with `choose` sees every node, and other profiles see the share set by percentageOfNodesToScore', (t) => {
   const nodes = Array.from({ length: 400 }, (_, i) => on(node(`n${i}`)));
-  const seenBy = (profile: Profile, percentageOfNodesToScore?: number): number => {
+  const seenBy = (profile: SchedulerProfile, percentageOfNodesToScore?: number): number => {
     let seen = 0;
-    const count: Plugin = { name: 'count', score: (_pod, _snapshot, fits) => void (seen = fits.length) };
+    const count: SchedulerPlugin = { name: 'count', score: (_pod, _snapshot, fits) => void (seen = fits.length) };
     const scores = [...profile.scores, { plugin: count, weight: 1 }];
-    const search = new Search(percentageOfNodesToScore === undefined ? {} : { percentageOfNodesToScore });
-    findNode(podInfo(pod()), Snapshot.of(nodes), { ...profile, scores }, search);
+    const search = new NodeSearchState(percentageOfNodesToScore === undefined ? {} : { percentageOfNodesToScore });
+    findBestNode(buildPodInfo(pod()), SchedulerSnapshot.of(nodes), { ...profile, scores }, search);
     return seen;
   };
   const common = profileOf(undefined);
@@ -332,10 +340,13 @@ test('bin packing uses the configured resource weights, and counts devices only 
       pod(used),
     );
   // One node has busy cores, the other busy devices.
-  const snapshot = Snapshot.of([offers('cores', { cpu: '6', gpu: '1' }), offers('devices', { cpu: '1', gpu: '6' })]);
+  const snapshot = SchedulerSnapshot.of([
+    offers('cores', { cpu: '6', gpu: '1' }),
+    offers('devices', { cpu: '1', gpu: '6' }),
+  ]);
   const placed = (asked: Record<string, string>, weights?: Record<string, number>): string | undefined => {
     const profile = profileOf('bin-packing-scheduler', profilesWith(weights));
-    return profile && findNode(podInfo(pod(asked)), snapshot, profile).node?.name;
+    return profile && findBestNode(buildPodInfo(pod(asked)), snapshot, profile).node?.name;
   };
   t.is(placed({ cpu: '1', gpu: '1' }), 'cores');
   t.is(placed({ cpu: '1', gpu: '1' }, { cpu: 1, gpu: 10 }), 'devices');
@@ -347,7 +358,7 @@ test('a Pod under Pod Security avoids nodes with the process runtime', (t) => {
   const nodeInfoOf = { containerRuntimeVersion: 'kontiki-process://26.0.0' };
   const processes = on({ ...plain, status: { ...plain.status, nodeInfo: nodeInfoOf } } as Node);
   const marked = pod({}, {}, { annotations: { 'kontiki/pod-security': 'baseline' } });
-  t.regex(JSON.stringify(place(marked, [processes])), /cannot enforce PodSecurity/);
-  t.like(place(marked, [processes, on(node('b', { cpu: '1' }))]), { node: 'b' });
-  t.like(place(pod(), [processes]), { node: 'a' });
+  t.regex(JSON.stringify(choosePodNode(marked, [processes])), /cannot enforce PodSecurity/);
+  t.like(choosePodNode(marked, [processes, on(node('b', { cpu: '1' }))]), { node: 'b' });
+  t.like(choosePodNode(pod(), [processes]), { node: 'a' });
 });

@@ -9,13 +9,13 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
-import { decide } from '#actors/scheduler/decide.ts';
-import { Search } from '#actors/scheduler/node-answers.ts';
-import { podInfo } from '#actors/scheduler/pod-info.ts';
-import type { Going } from '#actors/scheduler/preemption.ts';
+import { schedulePodGroup } from '#actors/scheduler/decide.ts';
+import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
+import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { compilePolicy, type PolicyNode, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { createEngine } from '#actors/scheduler/policy-engine.ts';
-import { nodeInfo, Snapshot } from '#actors/scheduler/snapshot.ts';
+import { buildNodeInfo, SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
 import { podOf, schedulerLab } from '#test/support/scheduler-lab.ts';
 import cheapAndQuiet from '../../../cluster-config/examples/cheap-and-quiet.ts';
@@ -200,10 +200,12 @@ test("a policy filter that throws during a preemption trial leaves the snapshot'
   };
   const resources = { cpu: '4', memory: '8Gi', pods: '110' };
   const low = podOf('low', { requests: { cpu: '4' } });
-  const snapshot = Snapshot.of([nodeInfo({ metadata: { name: 'a' }, status: { allocatable: resources } }, [low])]);
-  const high = podInfo(podOf('high', { requests: { cpu: '4' }, spec: { priority: 10 } }));
-  const deciding = { snapshot, search: new Search(), budgets: [], going: new Map<string, Going>() };
-  t.throws(() => decide({ pods: [high], needed: 1 }, compilePolicy(policy), deciding), {
+  const snapshot = SchedulerSnapshot.of([
+    buildNodeInfo({ metadata: { name: 'a' }, status: { allocatable: resources } }, [low]),
+  ]);
+  const high = buildPodInfo(podOf('high', { requests: { cpu: '4' }, spec: { priority: 10 } }));
+  const deciding = { snapshot, search: new NodeSearchState(), budgets: [], going: new Map<string, PreemptionVictim>() };
+  t.throws(() => schedulePodGroup({ pods: [high], needed: 1 }, compilePolicy(policy), deciding), {
     message: /threw at .*undefined/,
   });
   t.is(snapshot.node('a')?.pods.length, 1);

@@ -1,9 +1,9 @@
 /** Tests how a policy file is polled, loaded and abandoned, with a manually advanced clock. */
 import test from 'ava';
-import type { PolicyQuestion } from '#actors/scheduler/policy-engine.ts';
+import type { PolicyRequest } from '#actors/scheduler/policy-engine.ts';
 import { PolicySlot } from '#actors/scheduler/policy-slot.ts';
-import { Snapshot } from '#actors/scheduler/snapshot.ts';
-import type { StorageCopies } from '#actors/scheduler/storage.ts';
+import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
+import type { StorageInformers } from '#actors/scheduler/storage.ts';
 import { createSimPolicies } from '#src/lab/sim/lab/policies.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -28,15 +28,15 @@ function slotOf(policy: unknown) {
       return {
         ...run,
         async ask(question) {
-          if (question !== undefined) told.push((question as PolicyQuestion).changes.nodes.length);
+          if (question !== undefined) told.push((question as PolicyRequest).changes.nodes.length);
           return await run.ask(question);
         },
       };
     },
   };
   const lists = () => ({ claims: [], volumes: [], classes: [], csiNodes: [], attachments: [] });
-  const storage = { onChange: () => undefined, lists } as unknown as StorageCopies;
-  const snapshot = new Snapshot();
+  const storage = { onChange: () => undefined, lists } as unknown as StorageInformers;
+  const snapshot = new SchedulerSnapshot();
   const common = { policies, clock, log: memoryLog(), snapshot, storage, budgets: () => [] };
   const slot = new PolicySlot({ ...common, file: 'p.ts', mode: 'live' });
   const pass = async (seconds: number) => {

@@ -6,14 +6,14 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { decide } from '#actors/scheduler/decide.ts';
-import { explainPod } from '#actors/scheduler/explain.ts';
-import { Search } from '#actors/scheduler/node-answers.ts';
-import { findNode } from '#actors/scheduler/place.ts';
-import { podInfo } from '#actors/scheduler/pod-info.ts';
-import type { Going } from '#actors/scheduler/preemption.ts';
+import { schedulePodGroup } from '#actors/scheduler/decide.ts';
+import { explainPodPlacement } from '#actors/scheduler/explain.ts';
+import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
+import { findBestNode } from '#actors/scheduler/place.ts';
+import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
+import type { PreemptionVictim } from '#actors/scheduler/preemption.ts';
 import { profileOf } from '#actors/scheduler/profiles.ts';
-import { Snapshot } from '#actors/scheduler/snapshot.ts';
+import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 
 const SEEDS = Number(process.env['KONTIKI_SEEDS'] ?? 12);
@@ -78,16 +78,16 @@ function randomPod(random: Prng, name: string): Pod {
 }
 
 /** Rebuilds the snapshot from its nodes, without any cached state. */
-function fresh(snapshot: Snapshot): Snapshot {
-  return Snapshot.of(snapshot.nodes);
+function fresh(snapshot: SchedulerSnapshot): SchedulerSnapshot {
+  return SchedulerSnapshot.of(snapshot.nodes);
 }
 
 for (let seed = 1; seed <= SEEDS; seed += 1)
   test(`seed ${seed}: the scheduler's incremental state equals a fresh computation, and no capacity is reserved twice`, (t) => {
     const random = createPrng(seed, 'scheduler');
-    const snapshot = new Snapshot();
-    const search = new Search();
-    const going = new Map<string, Going>();
+    const snapshot = new SchedulerSnapshot();
+    const search = new NodeSearchState();
+    const going = new Map<string, PreemptionVictim>();
     const pods: string[] = [];
     for (let step = 0; step < STEPS; step += 1) {
       const name = `n${random.below(8)}`;
@@ -96,12 +96,17 @@ for (let seed = 1; seed <= SEEDS; seed += 1)
       else if (dice === 4) snapshot.removeNode(name);
       else if (dice < 8 && pods.length > 0) snapshot.removePod(`default/${pick(random, pods)}`);
       else {
-        const pod = podInfo(randomPod(random, `p${step}`));
+        const pod = buildPodInfo(randomPod(random, `p${step}`));
         const other = fresh(snapshot);
-        const expected = findNode(pod, other, profile);
-        const fits = explainPod(pod.pod, other).fits.map(({ node }) => node);
+        const expected = findBestNode(pod, other, profile);
+        const fits = explainPodPlacement(pod.pod, other).fits.map(({ node }) => node);
         t.is(expected.node?.name, fits[0], 'the best of those that fit');
-        const [decision] = decide({ pods: [pod], needed: 1 }, profile, { snapshot, search, going, budgets: [] });
+        const [decision] = schedulePodGroup({ pods: [pod], needed: 1 }, profile, {
+          snapshot,
+          search,
+          going,
+          budgets: [],
+        });
         t.is(decision?.node, expected.node?.name, `step ${step}`);
         snapshot.denominate(pod.key);
         going.clear();

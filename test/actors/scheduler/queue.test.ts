@@ -1,13 +1,13 @@
 /** Unit tests of the scheduling queue: which events and backoffs an unschedulable Pod waits for. */
 import test from 'ava';
-import type { Plugin } from '#actors/scheduler/framework.ts';
-import { podInfo } from '#actors/scheduler/pod-info.ts';
-import { BACKOFF_MIN_MS, SchedulingQueue } from '#actors/scheduler/queue.ts';
+import type { SchedulerPlugin } from '#actors/scheduler/framework.ts';
+import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
+import { SCHEDULING_BACKOFF_MIN_MS, SchedulingQueue } from '#actors/scheduler/queue.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('an event that arrives while a Pod is being scheduled requeues the Pod only if it could help', (t) => {
-  const pod = podInfo({ metadata: { name: 'p', namespace: 'default' }, spec: { containers: [] } });
-  const plugin: Plugin = { name: 'OfNamespaces', mayHelp: (_pod, { type }) => type === 'namespace' };
+  const pod = buildPodInfo({ metadata: { name: 'p', namespace: 'default' }, spec: { containers: [] } });
+  const plugin: SchedulerPlugin = { name: 'OfNamespaces', mayHelp: (_pod, { type }) => type === 'namespace' };
   for (const [type, isBack] of [
     ['namespace', true],
     ['devices', false],
@@ -19,21 +19,21 @@ test('an event that arrives while a Pod is being scheduled requeues the Pod only
     queue.changed({ type });
     queue.park(pod, 0, [plugin]);
     t.false(queue.hasReady, 'it backs off in any case');
-    move(BACKOFF_MIN_MS);
+    move(SCHEDULING_BACKOFF_MIN_MS);
     t.is(queue.hasReady, isBack);
   }
 });
 
 test("a higher-priority Pod's backoff ends early when that of a lower-priority Pod ends", (t) => {
   const podOf = (name: string, priority: number) =>
-    podInfo({ metadata: { name, namespace: 'default' }, spec: { containers: [], priority } });
+    buildPodInfo({ metadata: { name, namespace: 'default' }, spec: { containers: [], priority } });
   const { clock, move } = byHand();
   const queue = new SchedulingQueue(clock, () => undefined);
   queue.changed({ type: 'anything' });
   queue.park(podOf('low', 1), 0, [{ name: 'Any' }]);
   queue.park(podOf('high', 2), 3, [{ name: 'Any' }]);
   queue.park(podOf('lowest', 0), 3, [{ name: 'Any' }]);
-  move(BACKOFF_MIN_MS);
+  move(SCHEDULING_BACKOFF_MIN_MS);
   t.deepEqual(
     queue.take(9).map(({ key }) => key),
     ['default/high', 'default/low'],

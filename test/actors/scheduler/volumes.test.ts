@@ -9,7 +9,7 @@ import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSINode, PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import type { CallDriver } from '#actors/controllers/context.ts';
+import type { CallCsiDriver } from '#actors/controllers/context.ts';
 import { CSI_NODES, NODES, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -31,7 +31,7 @@ function podOf(name: string, claims: string[], spec: object = {}): Pod {
   };
 }
 
-async function lab(callDriver?: CallDriver) {
+async function lab(callDriver?: CallCsiDriver) {
   const plane = await controlPlane({}, callDriver === undefined ? {} : { callDriver });
   const { admin, run, pass, registry, clock, log } = plane;
   plane.kubelet.accepts = ({ spec }) => (spec?.nodeName ?? '') !== '';

@@ -1,6 +1,6 @@
 /** Tests Topology Aware Routing: how endpoints are distributed among zones. */
 import test from 'ava';
-import { zoneHints } from '#actors/service/zone-hints.ts';
+import { computeZoneHints } from '#actors/service/zone-hints.ts';
 import type { Node } from '#src/api/objects/node.ts';
 
 const node = (zone: string, cpu: number): Node => ({
@@ -23,7 +23,7 @@ const CASES: [Record<string, number>, string, string | RegExp][] = [
 for (const [cpus, zones, want] of CASES) {
   test(`zoneHints for endpoints in the zones ${zones} with CPUs ${JSON.stringify(cpus)} returns ${want}`, (t) => {
     const endpoints = [...zones].map((zone) => ({ addresses: [], zone, conditions: { ready: true } }));
-    const hints = zoneHints(
+    const hints = computeZoneHints(
       endpoints,
       Object.entries(cpus).map(([zone, cpu]) => node(zone, cpu)),
     );

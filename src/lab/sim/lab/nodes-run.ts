@@ -3,7 +3,7 @@
  * All per-event checks of the nodes tier run here too.
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
-import { machinesFrom } from '#actors/lifecycles.ts';
+import { machinesFromModule } from '#actors/lifecycles.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
@@ -64,7 +64,7 @@ export async function playWithNodes(
     settle,
     onPolicyFault: (why) => onFault(`the built-in rules placed Pods instead: ${why}`),
     controllers: {
-      machines: variant.lifecycle === undefined ? undefined : machinesFrom(lifecycle, { run: own, onFault }),
+      machines: variant.lifecycle === undefined ? undefined : machinesFromModule(lifecycle, { run: own, onFault }),
       onRefusal: ({ verb }) => void (refusedCreates += verb === 'create' ? 1 : 0),
     },
   });

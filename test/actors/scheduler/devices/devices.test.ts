@@ -3,9 +3,9 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Device, ResourceClaim } from '#src/api/objects/devices.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { allocate } from '#actors/scheduler/devices/allocate.ts';
-import { Devices, type DeviceLists } from '#actors/scheduler/devices/devices.ts';
-import { podInfo } from '#actors/scheduler/pod-info.ts';
+import { allocateDevices } from '#actors/scheduler/devices/allocate.ts';
+import { DeviceTracker, type DeviceLists } from '#actors/scheduler/devices/devices.ts';
+import { buildPodInfo } from '#actors/scheduler/pod-info.ts';
 import { Fault } from '#src/base/fault.ts';
 import { schedulerLab, type LabOptions } from '#test/support/scheduler-lab.ts';
 
@@ -212,7 +212,7 @@ test('an unschedulable Pod releases the allocated devices that tie it to a node'
 });
 
 test("a ResourceClaim's stored allocation replaces the devices that the scheduler had planned for it", (t) => {
-  const devices = new Devices();
+  const devices = new DeviceTracker();
   const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu' } }];
   const claim: ResourceClaim = { metadata: { name: 'c', namespace, uid: 'c' }, spec: { devices: { requests } } };
   const pool = { name: 'n1', generation: 1, resourceSliceCount: 1 };
@@ -220,7 +220,7 @@ test("a ResourceClaim's stored allocation replaces the devices that the schedule
   const classes = [{ metadata: { name: 'gpu' }, spec: {} }];
   devices.refill({ claims: [claim], classes, slices: [{ metadata: { name: 's' }, spec }] } as DeviceLists);
   const resourceClaims = [{ name: 'c', resourceClaimName: 'c' }];
-  const pod = podInfo({ metadata: { name: 'p', namespace, uid: 'p' }, spec: { containers: [], resourceClaims } });
+  const pod = buildPodInfo({ metadata: { name: 'p', namespace, uid: 'p' }, spec: { containers: [], resourceClaims } });
   devices.plan(pod, { metadata: { name: 'n1' } });
   const taken = () => ['g0', 'g1'].filter((device) => devices.isTaken(`${driver}/n1/${device}`));
   t.deepEqual(taken(), ['g0']);
@@ -269,7 +269,7 @@ test('a ResourceClaim with too many device combinations does not stall the sched
 });
 
 test('a ResourceClaim for 32 devices is allocated the first matching ones from several large ResourceSlices', (t) => {
-  const devices = new Devices();
+  const devices = new DeviceTracker();
   const requests = [{ name: 'r', exactly: { deviceClassName: 'gpu', count: 32 } }];
   const claim: ResourceClaim = { metadata: { name: 'c', namespace, uid: 'c' }, spec: { devices: { requests } } };
   const slices = [0, 1, 2, 3].map((slice) => ({
@@ -282,7 +282,7 @@ test('a ResourceClaim for 32 devices is allocated the first matching ones from s
     },
   }));
   devices.refill({ claims: [claim], classes: [{ metadata: { name: 'gpu' }, spec: {} }], slices } as DeviceLists);
-  const allocated = allocate([claim], { metadata: { name: 'n1' } }, devices);
+  const allocated = allocateDevices([claim], { metadata: { name: 'n1' } }, devices);
   t.is('results' in allocated ? allocated.results[0]?.devices?.results?.length : allocated.why, 32);
 });
 
